@@ -23,6 +23,8 @@ const (
 	HandOver
 	// ForceSingleMember makes a replica the only member, because most of the others are lost. Its host need not lead.
 	ForceSingleMember
+	// ForceMembers is like ForceSingleMember, but keeps the voters that the topology still lists.
+	ForceMembers
 )
 
 // Membership asks for a change of a slot's members.
@@ -54,7 +56,7 @@ func DecodeMembership(b []byte) (Membership, error) {
 		Slot: binary.LittleEndian.Uint16(b), Action: MemberAction(b[2]), Index: binary.LittleEndian.Uint64(b[3:]),
 		Member: replicas.MemberName(b[membershipBytes:]),
 	}
-	if m.Action < AddLearner || m.Action > ForceSingleMember {
+	if m.Action < AddLearner || m.Action > ForceMembers {
 		return Membership{}, fmt.Errorf("unknown change of members %d", m.Action)
 	}
 	return m, nil

@@ -95,6 +95,9 @@ type SurvivingSlot struct {
 	// Keeps is the host of the surviving replica, and Entry is the index of the replica's last log entry.
 	Keeps string `json:"keeps"`
 	Entry uint64 `json:"last_entry"`
+	// AlsoKeeps has the hosts of further survivors. Gap says which stored messages the replica on Keeps lacks.
+	AlsoKeeps []string `json:"also_keeps,omitempty"`
+	Gap       string   `json:"gap,omitempty"`
 	// Ahead is the number of further entries that a lost host had in its last heartbeat, at LastHeard. It is 0 if no
 	// metadata host remembers such a heartbeat.
 	Ahead     uint64    `json:"entries_lost_at_least"`

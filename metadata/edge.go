@@ -80,6 +80,8 @@ type EdgeResponse struct {
 	Shares Demands
 	// Logouts is the union of the logouts of all frontends.
 	Logouts Logins
+	// Gap says why the machine of this frontend shall fail /readyz?whole, or is "".
+	Gap string
 }
 
 // DemandsMax is the largest number of accounts in a heartbeat.
@@ -136,7 +138,7 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 
 // Fields implements msgpack.Record.
 func (a *EdgeResponse) Fields(f *msgpack.Fields) {
-	later := f.Begin(3, len(a.Logouts) > 0, len(a.Decliners) > 0)
+	later := f.Begin(3, len(a.Logouts) > 0, len(a.Decliners) > 0, a.Gap != "")
 	f.Bool(&a.Leads)
 	msgpack.Number(f, &a.Frontends, EdgeMax)
 	f.Record(&a.Shares)
@@ -145,6 +147,9 @@ func (a *EdgeResponse) Fields(f *msgpack.Fields) {
 	}
 	if later > 1 {
 		msgpack.Records(f, &a.Decliners, EdgeMax)
+	}
+	if later > 2 {
+		f.Cut(&a.Gap, messageBytesMax)
 	}
 }
 

@@ -3,10 +3,15 @@ package metadata
 import (
 	"fmt"
 	"strings"
+	"time"
 
+	"chasqui/metadata/copies"
 	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
+
+// followsWithin is the silence after which a follower is no longer said to lag.
+const followsWithin = 5 * time.Second
 
 // LagProblems returns a problem for each group with a voter that answers its leader, but is so far behind that
 // StopObstacle does not count on it. The leader itself reports only a follower that has been stuck for a while.
@@ -16,13 +21,13 @@ func (s *Status) LagProblems() (problems []health.Problem) {
 		groups = append(groups, s.Slots[i].heard())
 	}
 	for _, group := range groups {
-		leader := leaderOf(group)
+		leader := copies.Leader(group)
 		if leader == nil {
 			continue
 		}
 		var texts []string
 		for i := range group {
-			if lag := lagOf(&group[i], leader); lag > followsLag {
+			if lag := lagOf(&group[i], leader); lag > copies.LagMax {
 				texts = append(texts, fmt.Sprintf("%s is %d entries behind the leader", group[i].HostID, lag))
 			}
 		}

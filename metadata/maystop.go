@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/metadata/copies"
 	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
@@ -13,20 +14,16 @@ import (
 const (
 	// MembersMin is the smallest number of metadata hosts that tolerates a failure.
 	MembersMin = 3
-	// followsWithin is the maximum time since the last response of an up-to-date follower.
-	followsWithin = 5 * time.Second
 	// servesWithin is the maximum age of the last heartbeat of a serving frontend.
 	servesWithin = 5 * time.Second
-	// followsLag is the maximum lag, in entries, of an up-to-date follower. A busy leader is always some entries ahead.
-	followsLag = 250
 )
 
 // GroupLosingQuorum returns the name of a raft group of metadata hosts or cell managers that would lose its quorum
 // without the host id, or "". It relies on the leaders' reports.
 func (s *Status) GroupLosingQuorum(id string) string {
-	for _, group := range s.controlPlaneGroups() {
-		if leader := leaderOf(group); leader != nil && losesQuorumWithout(group, leader, id) {
-			return leader.Name
+	for _, g := range s.controlPlaneCopies(s.hosts()) {
+		if g.Led && g.Obstacle(copies.OfHost(id)) != "" {
+			return g.Name
 		}
 	}
 	return ""
@@ -49,51 +46,39 @@ func (s *Status) LastFrontend(id string) bool {
 }
 
 // StopObstacle returns why stopping the host id now would make a raft group unavailable, or "" if stopping is safe.
-// Stopping is safe if every group in which the host votes has a leader and an up-to-date majority without the host.
-func (s *Status) StopObstacle(id string) (obstacle string) {
-	groups := s.controlPlaneGroups()
-	for i := range s.Slots {
-		slot := &s.Slots[i]
-		group := slot.heard()
-		hasReplica := slices.ContainsFunc(slot.Replicas, func(r ReplicaStatus) bool { return r.HostID == id })
-		if hasReplica && leaderOf(group) == nil {
-			return fmt.Sprintf("slot-%d has no leader", slot.Slot)
+func (s *Status) StopObstacle(id string) string {
+	return s.obstacle(s.groups(), copies.OfHost(id))
+}
+
+// obstacle returns why some group would not survive a loss, or "".
+func (s *Status) obstacle(groups []copies.Group, lost copies.Loss) string {
+	links := s.brokenLinks()
+	for i := range groups {
+		g := &groups[i]
+		if obstacle := g.Obstacle(lost); obstacle != "" {
+			return obstacle
 		}
-		groups = append(groups, group)
-	}
-	for _, group := range groups {
-		leader := leaderOf(group)
-		switch {
-		case leader == nil && slices.ContainsFunc(group, func(r replicas.Status) bool { return votes(&r, id) }):
-			return group[0].Name + " has no leader"
-		case leader != nil && losesQuorumWithout(group, leader, id):
-			return leader.Name + " would stop without it: too few others follow their leader closely"
-		case leader != nil && votes(leader, id):
-			for i := range s.Backends {
-				if b := &s.Backends[i]; b.Host.ID != id && health.LacksMessages(b.Problems, leader.Name) {
-					return fmt.Sprintf("%s depends on it, because the copy of %s is not whole", leader.Name, b.Host.ID)
-				}
-			}
-			if link, ok := s.brokenLinkWithout(leader, id); ok {
-				return fmt.Sprintf("%s depends on it, because %s cannot call %s", leader.Name, link.From, link.To)
+		for _, link := range links {
+			ends := g.Count(func(c copies.Copy) bool { return !lost(c) && (c.ID == link.From || c.ID == link.To) })
+			if ends == 2 && g.Count(lost) > 0 {
+				return fmt.Sprintf("%s depends on it, because %s cannot call %s", g.Name, link.From, link.To)
 			}
 		}
 	}
 	return ""
 }
 
-// brokenLinkWithout returns a broken link between two voters of a group, neither of which is the host id.
-func (s *Status) brokenLinkWithout(leader *replicas.Status, id string) (_ health.Link, ok bool) {
+func (s *Status) brokenLinks() (links []health.Link) {
 	reported := [][]health.Problem{s.Problems}
 	for i := range s.Backends {
 		reported = append(reported, s.Backends[i].Problems)
 	}
 	for _, p := range slices.Concat(reported...) {
-		if link := p.Link(); link.From != id && link.To != id && votes(leader, link.From) && votes(leader, link.To) {
-			return link, true
+		if p.Code == health.LinkBroken {
+			links = append(links, p.Link())
 		}
 	}
-	return health.Link{}, false
+	return links
 }
 
 // controlPlaneGroups returns what the metadata hosts and the managers of cells report of each of their groups.
@@ -122,23 +107,13 @@ func groupsOf(members []MemberStatus) (groups [][]replicas.Status) {
 	return groups
 }
 
-// leaderOf returns the status of a group's leader, or nil. If two replicas claim to lead, the higher term wins.
-func leaderOf(group []replicas.Status) (leader *replicas.Status) {
-	for i := range group {
-		if r := &group[i]; r.Role == replicas.RoleLeader && (leader == nil || r.Term > leader.Term) {
-			leader = r
-		}
-	}
-	return leader
-}
-
 // CatalogVoters returns who votes in the group of the metadata hosts, as its leader says, or else any of its members.
 func (s *Status) CatalogVoters() []replicas.MemberName {
 	groups := groupsOf(s.Members)
 	if len(groups) == 0 {
 		return nil
 	}
-	if leader := leaderOf(groups[0]); leader != nil {
+	if leader := copies.Leader(groups[0]); leader != nil {
 		return leader.Configuration.Voters
 	}
 	return groups[0][0].Configuration.Voters
@@ -152,31 +127,4 @@ func (s *Status) VotesOnCatalog(m *MemberStatus) bool {
 // IsMetadataHost reports whether a host has a vote in that group, also if it does not answer.
 func (s *Status) IsMetadataHost(id string) bool {
 	return slices.ContainsFunc(s.CatalogVoters(), func(m replicas.MemberName) bool { return m.HostID() == id })
-}
-
-func votes(r *replicas.Status, id string) bool {
-	return slices.ContainsFunc(r.Configuration.Voters, func(v replicas.MemberName) bool { return v.HostID() == id })
-}
-
-// losesQuorumWithout reports whether a group would lose its quorum without the host id. Rejoining replicas do not
-// count.
-func losesQuorumWithout(group []replicas.Status, leader *replicas.Status, id string) bool {
-	if !votes(leader, id) {
-		return false
-	}
-	left := 0
-	for _, name := range leader.Configuration.Voters {
-		follows := func(f replicas.FollowerStatus) bool {
-			return f.Name() == name && f.Match > 0 && f.Lag <= followsLag && f.AgeMs < followsWithin.Milliseconds()
-		}
-		rejoins := func(r replicas.Status) bool {
-			return replicas.NameOf(r.HostID, r.Number) == name && r.Role == replicas.RoleRejoining
-		}
-		counts := name == replicas.NameOf(leader.HostID, leader.Number) ||
-			slices.ContainsFunc(leader.Followers, follows) && !slices.ContainsFunc(group, rejoins)
-		if counts && name.HostID() != id {
-			left++
-		}
-	}
-	return left <= len(leader.Configuration.Voters)/2
 }

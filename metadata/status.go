@@ -62,6 +62,8 @@ type MemberStatus struct {
 	Vitals hoststatus.Vitals
 	// Shards has the same for the host's replicas of shards.
 	Shards []replicas.Status
+	// Zone is the data center of the host, or "" if the host was not told.
+	Zone string
 }
 
 // BackendStatus is one backend host.
@@ -187,7 +189,7 @@ func (s *Status) levelNoteFor(f *msgpack.Fields) *string {
 
 // Fields implements msgpack.Record.
 func (m *MemberStatus) Fields(f *msgpack.Fields) {
-	later := f.Begin(7, len(m.Shards) > 0)
+	later := f.Begin(7, len(m.Shards) > 0, m.Zone != "" && f.ReaderKnows(feature.WholeCopies))
 	f.String(&m.ID, catalog.HostIDBytesMax)
 	f.String(&m.Address, catalog.AddressBytesMax)
 	f.Bool(&m.Reachable)
@@ -197,6 +199,9 @@ func (m *MemberStatus) Fields(f *msgpack.Fields) {
 	f.Record(&m.Vitals)
 	if later > 0 {
 		msgpack.List(f, &m.Shards, catalog.ShardsMax, replicaStatusFields)
+	}
+	if later > 1 {
+		f.Cut(&m.Zone, catalog.ZoneBytesMax)
 	}
 }
 

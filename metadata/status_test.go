@@ -125,7 +125,7 @@ func TestWhoMayStop(t *testing.T) {
 	rejoins, silent := b, replicas.Status{HostID: "b"}
 	rejoins.Role = replicas.RoleRejoining
 	incomplete := slot(leader(followsB, followsC), b, c)
-	incomplete.Backends = make([]BackendStatus, 1)
+	incomplete.Backends = []BackendStatus{{Alive: true, Registration: RegistrationAccepted}}
 	incomplete.Backends[0].Host.ID, incomplete.Backends[0].Problems = "b",
 		[]health.Problem{{Code: health.CopyIncomplete, Subject: incomplete.Slots[0].Replicas[0].Group.Name}}
 	for _, test := range []struct {

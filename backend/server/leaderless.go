@@ -206,16 +206,17 @@ func (s *Server) endMember(slot uint16, member *leaderless.Member) {
 	}
 }
 
-// MembersNotReady returns how many slots have leaderless queues of which this host has not had all on its disk since it
+// MembersNotReady returns the slots that have leaderless queues of which this host has not had all on its disk since it
 // started. Slots that it has got since, or has left, do not count.
-func (s *Server) MembersNotReady() int {
-	first, behind := s.firstSlots.Load(), 0
+func (s *Server) MembersNotReady() (behind []uint16) {
+	first := s.firstSlots.Load()
 	for slot, member := range s.leaderlessMembers() {
 		if first != nil && slices.Contains(*first, slot) && slices.Contains(s.hostsOf(slot), s.group.HostID) &&
 			!member.Ready() {
-			behind++
+			behind = append(behind, slot)
 		}
 	}
+	slices.Sort(behind)
 	return behind
 }
 

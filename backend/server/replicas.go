@@ -336,10 +336,16 @@ func (s *Server) membership(call *rpc.Call) {
 		err = replica.Remove(call.Context(), m.Member, m.Index)
 	case backend.HandOver:
 		err = replica.HandOver(call.Context(), m.Member)
-	case backend.ForceSingleMember:
+	case backend.ForceSingleMember, backend.ForceMembers:
+		var kept []replicas.MemberName
+		if m.Action == backend.ForceMembers {
+			for _, r := range (*s.placed.Load())[m.Slot] {
+				kept = append(kept, r.Name)
+			}
+		}
 		if err = fmt.Errorf("%w: this host has %s", replication.ErrChanged, replica.Name()); replica.Name() == m.Member {
 			skip := queue.Command{Kind: queue.KindSkip}
-			err = replica.ForceSingleMember(call.Context(), m.Index, skip.Encode())
+			err = replica.ForceMembers(call.Context(), m.Index, kept, skip.Encode())
 		}
 	}
 	if err != nil {
@@ -347,14 +353,4 @@ func (s *Server) membership(call *rpc.Call) {
 		return
 	}
 	call.Reply(nil)
-}
-
-// AwaitingRepair returns how many replicas still copy stored messages that they lacked at their start.
-func (s *Server) AwaitingRepair() (count int) {
-	for _, slot := range s.all() {
-		if slot.AwaitsRepair() {
-			count++
-		}
-	}
-	return count
 }

@@ -63,7 +63,7 @@ func TestACopyWithoutItsFilesSaysSoUntilOneRepairHasMadeItWhole(t *testing.T) {
 	})
 	slots, _ = startOn(t, disks)
 	hurt := slots[at]
-	saysSo := func() bool { return health.LacksMessages(hurt.host.Problems.Problems(), "slot-0") }
+	saysSo := func() bool { return hurt.host.Problems.Has(health.CopyIncomplete, "slot-0") }
 	require.Eventually(t, saysSo, time.Minute, time.Millisecond)
 	require.True(t, hurt.AwaitsRepair())
 	require.Greater(t, len(hurt.missingSegments()), 100)

@@ -174,8 +174,8 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 		}
 		return metadata.HeartbeatInfo{
 			Host: self, Boot: p.folder.Boot, Reached: replicas.JournalSequence(), ClockMs: clockMs,
-			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Problems: p.host.Problems.Problems(),
-			Vitals: vitals,
+			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Vitals: vitals,
+			Problems: service.Problems(),
 		}
 	}
 	registrar := metadata.NewRegistrar(p.host, p.client, managers, describe, func(topology metadata.Topology) {
@@ -191,7 +191,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	p.shows(service.Metrics)
 	p.admin.SetQueueMetrics(service.ServeQueueMetrics)
 	p.serve(self.Address, p.judged(func() (healthy, whole bool, detail string) {
-		behind := max(replicas.NotReady()+service.AwaitingRepair(), service.MembersNotReady())
+		behind := max(replicas.NotReady()+len(service.AwaitingRepair()), len(service.MembersNotReady()))
 		return judgeBackend(registrar.Accepted(), service.Status(), behind, service.LostReplicas())
 	}))
 	heartbeats := p.host.Tasks.Group()

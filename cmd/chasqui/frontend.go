@@ -247,6 +247,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		pusher.TakeDecliners(answer.Decliners)
 		if answer.Leads {
 			limits.Take(answer)
+			p.gap.Store(&reportedGap{answer.Gap, p.host.Clock.Now()})
 			logouts.Add(answer.Logouts...)
 		}
 	}, p.fail)

@@ -19,6 +19,7 @@ type managerCommand struct {
 	ExpectBackends int               `help:"Backend hosts that must have registered before slots are assigned to them." default:"3"`
 	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Replicas       int               `help:"Hosts that hold each slot." default:"3"`
+	Zone           string            `help:"Data center of this host." placeholder:"ZONE"`
 	ReplaceAfter   time.Duration     `help:"How long a backend host may be unreachable before others permanently take over its replicas." default:"5m"`
 	replicaFlags   `embed:""`
 	cli.KeyFlags   `embed:""`
@@ -58,7 +59,7 @@ func (c *managerCommand) Run(g *cli.Global) error {
 	host := metadataCommand{
 		ID: c.ID, Listen: c.Listen, Members: c.Members, Data: c.Data, ExpectBackends: c.ExpectBackends, Slots: c.Slots,
 		Replicas: c.Replicas, catalogFlags: *c.catalogFlags(), replicaFlags: c.replicaFlags, KeyFlags: c.KeyFlags,
-		adminFlags: c.adminFlags, cell: c.Cell, installation: c.Metadata,
+		adminFlags: c.adminFlags, cell: c.Cell, installation: c.Metadata, Zone: c.Zone,
 	}
 	return host.Run(g)
 }

@@ -32,6 +32,7 @@ type metadataCommand struct {
 	ExpectBackends int               `help:"Backend hosts that must have registered before slots are assigned to them." default:"3"`
 	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Replicas       int               `help:"Hosts that hold each slot." default:"3"`
+	Zone           string            `help:"Data center of this host. Default: its entry in --member-zones." placeholder:"ZONE"`
 	MemberZones    map[string]string `help:"Data centers of the metadata hosts, over which --shards are spread." mapsep:"," placeholder:"ID=ZONE"`
 	Authority      map[string]string `help:"PEM file with an authority of your own. Its certificates, which name hosts as spiffe://DOMAIN/ROLE/ID, replace tokens." mapsep:"none" placeholder:"DOMAIN=FILE"`
 	catalogFlags   `embed:""`
@@ -107,7 +108,7 @@ func (c *metadataCommand) authority(g *cli.Global) *secure.Authority {
 
 func (c *metadataCommand) start(g *cli.Global, p *role) error {
 	cfg := server.DefaultConfig()
-	cfg.HostID, cfg.Cell = c.ID, c.cell
+	cfg.HostID, cfg.Cell, cfg.Zone = c.ID, c.cell, c.Zone
 	if c.cell != "" {
 		if cfg.Installation = p.metadataHosts(c.installation); cfg.Installation == nil {
 			return errNoMetadata

@@ -44,6 +44,8 @@ type process struct {
 	failed  chan error                // receives why the process cannot go on
 	admin   *adminserver.Server       // shows the process; "dev" has one for all
 	logged  metrics.By[atomic.Uint64] // lines of the log, by level
+	// gap is what the metadata leader has last said about the copies on this machine.
+	gap atomic.Pointer[reportedGap]
 	// book knows where other hosts answer.
 	book *addressBook
 	// replicas is nil until a role opens them.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/node"
@@ -73,7 +74,8 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 	if !first {
 		return
 	}
-	p.admin.Add(adminserver.Process{Name: r.host.Name, Ready: r.ready, Serving: r.serving, Metrics: p.show})
+	p.admin.Add(adminserver.Process{Name: r.host.Name, Ready: r.ready, Serving: r.serving, Gap: p.lacks,
+		Metrics: p.show})
 	hoststatus.Serve(p.server, func(ctx context.Context) hoststatus.Status {
 		healthy, detail := health(ctx)
 		return hoststatus.Status{
@@ -95,6 +97,23 @@ func (r *role) serving(ctx context.Context) (serving bool, detail string) {
 		return ready, detail
 	}
 	return r.serves(ctx)
+}
+
+// reportedGap is a metadata.EdgeResponse.Gap with the time of its arrival.
+type reportedGap struct {
+	text string
+	at   time.Time
+}
+
+// gapLapses is how long such a report counts. Without a metadata leader, all machines keep their clients.
+const gapLapses = 10 * time.Second
+
+// lacks answers /readyz?whole.
+func (p *process) lacks() string {
+	if gap := p.gap.Load(); gap != nil && node.Since(p.host.Clock, gap.at) < gapLapses {
+		return gap.text
+	}
+	return ""
 }
 
 // judged takes the judgement of a role that stores data, and returns the health for serve. Such a role is ready when it

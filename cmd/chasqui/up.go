@@ -124,11 +124,14 @@ func (c *upCommand) args(file *localcluster.File, p localcluster.Process) (args 
 		args = append(args, "--trusted-proxies="+strings.Join(c.TrustedProxies, ","))
 	case localcluster.Metadata:
 		args = append(args, argsFor(&c.catalogFlags)...)
-		if c.Shards > 0 {
+		if c.Shards > 0 || p.Zone != "local" {
 			args = append(args, "--member-zones="+zonesOf(file.Of(localcluster.Metadata)))
 		}
 	case localcluster.Manager:
 		args = append(args, "--replace-after="+c.ReplaceAfter.String())
+		if p.Zone != "local" {
+			args = append(args, "--zone="+p.Zone)
+		}
 	case localcluster.Backend:
 		if c.MaxMemory != nil {
 			args = append(args, fmt.Sprintf("--max-memory=%d", *c.MaxMemory))

@@ -102,7 +102,7 @@ func TestOnlyClientsAvoidAPodThatCannotServe(t *testing.T) {
 	r, err := render(t, values{"token": "T"})
 	require.NoError(t, err)
 	container := r.hosts.Spec.Template.Spec.Containers[0]
-	require.Equal(t, "/readyz?servingz", container.ReadinessProbe.HTTPGet.Path)
+	require.Equal(t, "/readyz?servingz&whole", container.ReadinessProbe.HTTPGet.Path)
 	require.Equal(t, "/livez", container.LivenessProbe.HTTPGet.Path)
 	for _, service := range r.services {
 		require.Equal(t, service.Name != "shop", service.Spec.PublishNotReadyAddresses, service.Name)

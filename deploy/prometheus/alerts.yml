@@ -35,13 +35,16 @@ groups:
         annotations: {summary: "{{ $labels.host }} does not answer."}
 
       # A group has its leader, and the followers that the leader names. It needs more than half of them.
+      # A replica that runs may still be no whole copy. A group without followers never had a spare one.
       - alert: OneMoreLossStops
         expr: |
           count by (installation, group) (chasqui_raft_has_leader == 1)
             <= 1 + floor((1 + max by (installation, group) (count without (follower) (chasqui_raft_follower_lag_entries))) / 2)
+            or
+          max by (installation, group) (chasqui_spare_copies) == 0 and on (installation, group) chasqui_raft_follower_lag_entries
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.group }} lacks a replica. If it loses another one, it stops."}
+        annotations: {summary: "{{ $labels.group }} lacks a whole copy. If it loses another one, it stops."}
 
       - alert: LinkBroken
         expr: chasqui_link_broken == 1

@@ -146,6 +146,18 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="FollowerLags",severity="warning"}', value: 1}]
 
+  - name: all replicas run, and one is no whole copy
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_spare_copies{installation="shop",host="metadata-1",group="slot-0"}', values: '1x4 0x9'}
+      - {series: 'chasqui_raft_follower_lag_entries{installation="shop",host="backend-1",group="slot-0",follower="backend-2"}', values: '0x14'}
+      - {series: 'up{installation="shop",job="chasqui",host="backend-2"}', values: '1x14'}
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 11m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="OneMoreLossStops",severity="critical"}', value: 1}]
+
   - name: replicas differ
     interval: 1m
     input_series:

@@ -71,7 +71,7 @@ func (d *Diagnosis) AddStatus(status *metadata.Status) {
 	for i := range status.Edge {
 		d.AddProblems(status.Edge[i].ID, status.Edge[i].Problems...)
 	}
-	for _, p := range status.LagProblems() {
+	for _, p := range slices.Concat(status.LagProblems(), status.LayoutProblems()) {
 		p.Age = UnknownAge
 		d.AddProblems("", p)
 	}
@@ -163,7 +163,7 @@ func harmOf(category health.Category) int {
 	switch category {
 	case health.CategoryDropped:
 		return harmLoss
-	case health.CategoryPolicy, health.CategoryCap:
+	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout:
 		return harmNone
 	}
 	return harmOther

@@ -41,6 +41,7 @@ var noticeHeadlines = map[health.Category]string{
 	health.CategoryDropped:  "Messages are dropped",
 	health.CategoryCap:      "A cap is nearly reached",
 	health.CategoryFrontend: "A frontend leaves deliveries to others",
+	health.CategoryLayout:   "One failure can stop the service",
 	health.CategoryIssuer:   "Tokens of an issuer cannot be checked",
 	health.CategoryPolicy:   "Rules of a policy do not apply",
 }

@@ -4,7 +4,7 @@
 // stop after any step.
 //
 //   - [InitialAssignment] spreads the slots of a new cluster.
-//   - [Cell.Plan] says which replicas should move: plan.go.
+//   - [Cell.Plan] says which replicas should move: plan.go. No move gives a zone a majority unasked: zones.go.
 //   - [Cell.Next] says what to do next for a slot whose replicas move: next.go.
 //   - [Cell.HandOvers] says which leaderships should move, and [Cell.Obstacle] whether a host can be stopped: lead.go.
 //   - [SpreadVIPs] assigns virtual IPs to balancers: vips.go.
@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/copies"
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
 
@@ -55,6 +57,8 @@ type Host struct {
 	// Declines is true if a replica on the host recently failed to take over as leader, for example because its disk is
 	// slow.
 	Declines bool
+	// Problems are those of its latest heartbeat.
+	Problems []health.Problem
 }
 
 // Slot combines a slot's record in the catalog with the status that its replicas report.
@@ -66,8 +70,6 @@ type Slot struct {
 	Partitions int
 	// Heard has the status of each replica on a host that is alive.
 	Heard []replicas.Status
-	// Incomplete has the hosts whose replicas lack stored messages.
-	Incomplete []string
 	// Close is how long the joining replica (Slot.Add) has been within CaughtUpLagMax entries of the leader.
 	Close time.Duration
 	// Stalled is how long the joining replica has lagged by more than that without progress, judging by its leader's
@@ -77,9 +79,8 @@ type Slot struct {
 	Absent map[replicas.MemberName]time.Duration
 }
 
-// CaughtUpLagMax is how many entries a replica may lag and still count as caught up ("current"). A busy leader is
-// always some entries ahead. Consul uses the same number.
-const CaughtUpLagMax = 250
+// CaughtUpLagMax is how many entries a replica may lag and still count as caught up ("current").
+const CaughtUpLagMax = copies.LagMax
 
 // stalledMax is how long a new replica may show no progress. The leader does not see how much of a snapshot, and of the
 // messages that it refers to, has arrived. Over a slow network a snapshot can take this long.
@@ -101,14 +102,20 @@ func nameOf(r catalog.Replica) replicas.MemberName { return replicas.NameOf(r.Ho
 
 // Leader returns the status of the slot's leader, or nil if no replica reports that it leads. If two do, the higher
 // term wins.
-func (s *Slot) Leader() *replicas.Status {
-	var leader *replicas.Status
-	for i := range s.Heard {
-		if h := &s.Heard[i]; h.Role == replicas.RoleLeader && (leader == nil || h.Term > leader.Term) {
-			leader = h
-		}
+func (s *Slot) Leader() *replicas.Status { return copies.Leader(s.Heard) }
+
+// Copies says which copies of a slot are whole.
+func (c *Cell) Copies(s *Slot) copies.Group {
+	var placed []replicas.MemberName
+	for _, r := range s.Placed() {
+		placed = append(placed, nameOf(r))
 	}
-	return leader
+	return copies.Of(s.name(), s.Heard, placed, func(id string) copies.Host {
+		if h := c.host(id); h != nil && h.Alive {
+			return copies.Host{Problems: h.Problems}
+		}
+		return copies.Host{Silent: true}
+	})
 }
 
 // reported returns the status that a replica reports, or nil if there is none.
@@ -131,13 +138,9 @@ func follower(leader *replicas.Status, name replicas.MemberName) *replicas.Follo
 	return nil
 }
 
-// answersWithin is how recently a member must have responded to its leader to count as current.
-const answersWithin = 2 * time.Second
-
 // isCurrent reports whether a member responds to its leader and lags by at most CaughtUpLagMax.
 func isCurrent(leader *replicas.Status, name replicas.MemberName) bool {
-	f := follower(leader, name)
-	return f != nil && f.Match > 0 && f.Lag <= CaughtUpLagMax && f.AgeMs <= answersWithin.Milliseconds()
+	return copies.IsCurrent(follower(leader, name))
 }
 
 // JoinerCaughtUp reports whether the replica that joins the slot is current.
@@ -283,7 +286,7 @@ func (c *Cell) Obstacle(h *Host) string {
 			return fmt.Sprintf("%d replicas have still to move: %s does not answer (run chasqui host remove %[2]s if it "+
 				"will not return)", held, silent)
 		}
-		return fmt.Sprintf("%d replicas have still to move", held)
+		return fmt.Sprintf("%d replicas have still to move%s", held, c.consequence(h))
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
 
@@ -20,10 +21,14 @@ type SurvivingReplica struct {
 	*Slot
 	Keep   catalog.Replica
 	Status *replicas.Status // of that copy
+	// Others are the further survivors, which follow Keep.
+	Others []catalog.Replica
+	// Gap says which stored messages Keep lacks, or is "".
+	Gap string
 }
 
 // PlanForcedRecovery assumes that the hosts never come back, and returns the slots that must then continue from a
-// single replica, which may lack acknowledged writes. refusal says why the hosts must not be given up: one of them is
+// minority, which may lack acknowledged writes. refusal says why the hosts must not be given up: one of them is
 // reachable, a slot has no replica left, or recovery without loss is possible. If the hosts hold no replicas, both
 // results are empty.
 func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refusal string) {
@@ -73,7 +78,9 @@ func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refu
 		if len(whole) > len(members.Voters)/2 {
 			return nil, fmt.Sprintf("slot %d is about to elect a leader: try again in a moment", s.Number)
 		}
-		lost = append(lost, SurvivingReplica{Slot: s, Keep: keep, Status: s.reported(keep)})
+		lost = append(lost, SurvivingReplica{Slot: s, Keep: keep, Status: s.reported(keep),
+			Others: slices.DeleteFunc(whole, func(r catalog.Replica) bool { return r == keep }),
+			Gap:    health.MissingMessages(c.host(keep.HostID).Problems, s.reported(keep).Name)})
 	}
 	if len(lost) == 0 && c.needs(hosts) {
 		return nil, fmt.Sprintf("every slot can continue without %s, so nothing needs to be lost: chasqui host remove",

@@ -163,3 +163,26 @@ func TestNoReplicaContinuesAloneWithAFastClock(t *testing.T) {
 		require.Contains(t, RefuseFastClocks(lost, clocks), "the clock of kept is 1h0m0s ahead of the clock of a")
 	}
 }
+
+func TestAllSurvivorsAreKept(t *testing.T) {
+	c := cellOf("aaaa", []int{0, 1, 2, 3})
+	for i := range 2 {
+		c.Hosts[i].Alive, c.Hosts[i].Silent = false, time.Minute
+	}
+	c.hear()
+	s := &c.Slots[0]
+	s.Heard[0].Role, s.Heard[1].LastIndex = replicas.RoleCandidate, 9
+	require.Zero(t, c.Next(s, nil).Action, "no host is given up yet")
+	lost, refusal := c.PlanForcedRecovery([]string{"h0", "h1"})
+	require.Empty(t, refusal)
+	require.Equal(t, s.Replicas[2:], append(lost[0].Others, lost[0].Keep))
+
+	s.Replicas = s.Replicas[2:]
+	step := c.Next(s, nil)
+	require.Equal(t, ForceMembers, step.Action)
+	require.Equal(t, "h3", step.Leader)
+	s.Heard[1].Configuration.Voters = []replicas.MemberName{"h2", "h3"}
+	require.Zero(t, c.Next(s, nil).Action, "h2 learns it from h3")
+	s.Heard = s.Heard[:1]
+	require.Zero(t, c.Next(s, nil).Action, "h3 has more, and may return")
+}

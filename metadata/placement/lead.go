@@ -1,12 +1,11 @@
 package placement
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/copies"
 	"chasqui/node/replicas"
 )
 
@@ -109,7 +108,7 @@ func (c *Cell) passOn(leads map[string]int) []Step {
 	}
 }
 
-// mayStop returns why a host cannot be stopped temporarily, or "" if it can. Each of its slots must have a caught-up
+// mayStop returns why a host cannot be stopped temporarily, or "" if it can. Each of its slots must have a whole
 // majority without it, and without the hosts that were drained before it.
 func (c *Cell) mayStop(id string) string {
 	host := c.host(id)
@@ -127,28 +126,15 @@ func (c *Cell) mayStop(id string) string {
 		case leader.HostID == id:
 			return fmt.Sprintf("it still leads slot %d", s.Number)
 		}
-		voters, rest, absent := leader.Configuration.Voters, 0, ""
-		for _, name := range voters {
-			if name.HostID() == id {
-				continue
-			}
-			other := c.host(name.HostID())
-			leads := name == replicas.NameOf(leader.HostID, leader.Number)
-			drained := other != nil && other.Decided.State == catalog.Drained && other.Decided.Version < host.Decided.Version
-			switch {
-			case drained:
-				absent = fmt.Sprintf("%s was drained before", name.HostID())
-			case slices.Contains(s.Incomplete, name.HostID()):
-				absent = fmt.Sprintf("the copy of %s is not whole", name.HostID())
-			case leads || other != nil && other.Alive && isCurrent(leader, name):
-				rest++
-			default:
-				absent = fmt.Sprintf("%s is not current", name.HostID())
+		group := c.Copies(s)
+		for i := range group.Copies {
+			other := c.host(group.Copies[i].ID)
+			if other != nil && other.Decided.State == catalog.Drained && other.Decided.Version < host.Decided.Version {
+				group.Copies[i].Gap = other.ID + " was drained before"
 			}
 		}
-		if rest <= len(voters)/2 {
-			absent = cmp.Or(absent, "there are too few others")
-			return fmt.Sprintf("slot %d would stop without it: %s", s.Number, absent)
+		if obstacle := group.Obstacle(copies.OfHost(id)); obstacle != "" {
+			return obstacle
 		}
 	}
 	return ""

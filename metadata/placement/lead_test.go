@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 
 	"github.com/stretchr/testify/require"
 )
@@ -22,12 +23,15 @@ func TestADrainedHostMayStopWhenTheOthersAreEnough(t *testing.T) {
 		{"it leads", 0, func(*Cell) {}, "it still leads slot 0"},
 		{"it leads and has no successor", 0, func(c *Cell) { lags(c, 1); c.Hosts[2].Full = true },
 			"it leads slot 0, and no other replica can lead yet"},
-		{"the leader lacks messages", 1, func(c *Cell) { c.Slots[0].Incomplete = []string{"h0"} },
-			"slot 0 would stop without it: the copy of h0 is not whole"},
+		{"the leader lacks messages", 1, func(c *Cell) {
+			c.Hosts[0].Problems = []health.Problem{{Code: health.CopyIncomplete, Text: "9 MiB"}}
+		},
+			"slot 0 would stop without it: the copy of h0 is not whole (9 MiB)"},
 		{"nobody leads", 1, func(c *Cell) { c.Slots[0].Heard = nil }, "slot 0 has no leader"},
-		{"another one lags", 1, func(c *Cell) { lags(c, 2) }, "slot 0 would stop without it: h2 is not current"},
+		{"another one lags", 1, func(c *Cell) { lags(c, 2) },
+			"slot 0 would stop without it: h2 is 251 entries behind the leader"},
 		{"another one is silent", 1, func(c *Cell) { c.Hosts[2].Alive = false },
-			"slot 0 would stop without it: h2 is not current"},
+			"slot 0 would stop without it: h2 does not answer"},
 		{"another one was drained before", 1, func(c *Cell) {
 			c.Hosts[2].Decided = catalog.HostState{State: catalog.Drained, Version: 4}
 		},

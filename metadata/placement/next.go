@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/copies"
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
 
@@ -19,6 +21,7 @@ const (
 	Remove
 	HandOver
 	ForceSingleMember
+	ForceMembers
 )
 
 // Step is what to do next for a slot. It has either a command for the catalog, or an action for the slot's leader, or
@@ -43,6 +46,10 @@ type Step struct {
 func (c *Cell) Next(s *Slot, move *Move) Step {
 	leader := s.Leader()
 	if left := s.left(); leader == nil && left != nil {
+		if len(s.Replicas) > 1 {
+			return s.ask(left, ForceMembers, replicas.NameOf(left.HostID, left.Number),
+				fmt.Sprintf("slot %d continues with the %d copies that are left", s.Number, len(s.Replicas)))
+		}
 		return s.ask(left, ForceSingleMember, replicas.NameOf(left.HostID, left.Number),
 			fmt.Sprintf("slot %d continues with the copy of %s alone", s.Number, left.HostID))
 	}
@@ -79,6 +86,11 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 				s.sentence("it is given up, because "+s.Add.HostID+" is gone, leaves, or copies nothing"))
 		}
 		return s.settle(members, s.sentence("given up"))
+	case !members.Votes(add) && c.isDiverted(s):
+		if members.Has(add) {
+			return s.leave(c, leader, add, s.sentence("it is given up, because a replica in another zone is gone"))
+		}
+		return s.settle(members, s.sentence("given up"))
 	case members.Has(remove) && c.isLost(s, s.Remove):
 		// The lost replica cannot vote, and while it is a member, a quorum needs all the others.
 		return s.leave(c, leader, remove, s.sentence("the lost replica leaves first"))
@@ -103,15 +115,17 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 	}
 }
 
-// left returns the surviving replica of a forced recovery (PlanForcedRecovery) if the catalog lists only that replica
-// but its raft configuration still has other voters. Otherwise it returns nil.
+// left returns the most current survivor of a forced recovery (PlanForcedRecovery) if the catalog lists too few of the
+// voters in its raft configuration for an election. Otherwise it returns nil.
 func (s *Slot) left() *replicas.Status {
-	if s.Changing() || len(s.Replicas) != 1 {
+	if s.Changing() || len(s.Replicas) == 0 || slices.ContainsFunc(s.Replicas, func(r catalog.Replica) bool {
+		its := s.reported(r)
+		return its == nil || its.Leader != "" || its.Role == replicas.RoleRejoining || its.Role == replicas.RoleStarting
+	}) {
 		return nil
 	}
-	left := s.reported(s.Replicas[0])
-	if left == nil || left.Leader != "" || left.Role == replicas.RoleRejoining || left.Role == replicas.RoleStarting ||
-		len(left.Configuration.Voters) < 2 {
+	left := s.reported(s.mostCurrent(s.Replicas))
+	if len(s.Replicas) > len(left.Configuration.Voters)/2 {
 		return nil
 	}
 	return left
@@ -174,6 +188,12 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 		}
 		return fmt.Sprintf("%s must keep up for %v", s.Add.HostID, c.SettleTime)
 	}
+	// The old replica may have the only copy of a message. If it is gone, waiting saves nothing.
+	if old := c.host(s.Remove.HostID); old != nil && old.Alive && !c.isLost(s, s.Remove) {
+		if text := health.MissingMessages(c.host(s.Add.HostID).Problems, leader.Name); text != "" {
+			return s.Add.HostID + " is not whole: " + text
+		}
+	}
 	for _, r := range s.Replicas {
 		name := nameOf(r)
 		h, f := c.host(r.HostID), follower(leader, name)
@@ -181,7 +201,7 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 			name == replicas.NameOf(leader.HostID, leader.Number) {
 			continue
 		}
-		if f == nil || f.Match < leader.Configuration.Index || f.AgeMs > answersWithin.Milliseconds() {
+		if f == nil || f.Match < leader.Configuration.Index || f.AgeMs > copies.AnswersWithin.Milliseconds() {
 			return fmt.Sprintf("%s must answer its leader first", h.ID)
 		}
 	}
@@ -211,6 +231,7 @@ func (c *Cell) UnreachableVoters(s *Slot) (missed []catalog.Replica) {
 // entries. The voter was kept while the new replica copied, because it might have come back with entries that another
 // disk has lost.
 func (c *Cell) makeWay(s *Slot, leader *replicas.Status, missed []catalog.Replica) Step {
+	slices.SortStableFunc(missed, func(a, b catalog.Replica) int { return rank(a != s.Remove) - rank(b != s.Remove) })
 	for _, r := range missed {
 		if c.isLost(s, r) || c.isDead(r.HostID) || c.host(r.HostID).Decided.State == catalog.Leaving {
 			return s.leave(c, leader, nameOf(r), s.sentence(r.HostID+" is gone and leaves first"))

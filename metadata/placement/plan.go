@@ -32,6 +32,11 @@ type Move struct {
 // InitialAssignment spreads slots over hosts of a new cluster. A slot has one replica in each zone while there are
 // enough zones. The hosts hold about as many replicas as one another, and are preferred as leader about as often.
 func InitialAssignment(hosts []*catalog.Host, slots, wanted int) catalog.Assignment {
+	return assign(hosts, slots, wanted, largerOfTwoZones(hosts))
+}
+
+// assign is InitialAssignment with a zone that wins ties.
+func assign(hosts []*catalog.Host, slots, wanted int, home string) catalog.Assignment {
 	sorted := slices.SortedFunc(slices.Values(hosts), func(a, b *catalog.Host) int { return strings.Compare(a.ID, b.ID) })
 	held := make(map[*catalog.Host]int, len(sorted))
 	assignment := make(catalog.Assignment, slots)
@@ -42,7 +47,8 @@ func InitialAssignment(hosts []*catalog.Host, slots, wanted int) catalog.Assignm
 		zones := map[string]int{rest[0].Zone: 1}
 		for len(members) < min(wanted, len(sorted)) {
 			next := slices.MinFunc(others, func(a, b *catalog.Host) int {
-				return cmp.Or(cmp.Compare(zones[a.Zone], zones[b.Zone]), cmp.Compare(held[a], held[b]))
+				return cmp.Or(cmp.Compare(zones[a.Zone], zones[b.Zone]), rank(a.Zone != home)-rank(b.Zone != home),
+					cmp.Compare(held[a], held[b]))
 			})
 			members = append(members, next)
 			others = slices.DeleteFunc(others, func(h *catalog.Host) bool { return h == next })
@@ -75,7 +81,14 @@ func (c *Cell) Add(numbers []uint16) (assignment catalog.Assignment, waits strin
 		return nil, fmt.Sprintf("%d backend hosts are needed that answer and have room, and there are %d", needed, len(takes))
 	}
 	assignment = make(catalog.Assignment, numbers[len(numbers)-1]+1)
-	for i, hosts := range InitialAssignment(takes, len(numbers), c.Replicas) {
+	home := ""
+	if len(c.Slots) > 0 {
+		home, _ = c.majorityZone(hostsOf(c.Slots[0].Replicas))
+	}
+	for i, hosts := range assign(takes, len(numbers), c.Replicas, home) {
+		if zone, found := c.majorityZone(hosts); found && c.canSpread(len(hosts)) {
+			return nil, fmt.Sprintf("zone %s would get most of their replicas, because hosts of other zones are away", zone)
+		}
 		assignment[numbers[i]] = hosts
 	}
 	return assignment, ""
@@ -157,12 +170,15 @@ func (p *planner) missing(s *Slot) (catalog.Replica, string, bool) {
 }
 
 func (p *planner) dead(s *Slot) (catalog.Replica, string, bool) {
-	for _, r := range s.Replicas {
-		if p.isDead(r.HostID) {
-			return r, fmt.Sprintf("%s has been silent for %v", r.HostID, p.host(r.HostID).Silent.Round(time.Second)), true
-		}
+	dead := slices.DeleteFunc(slices.Clone(s.Replicas), func(r catalog.Replica) bool { return !p.isDead(r.HostID) })
+	if len(dead) == 0 {
+		return catalog.Replica{}, "", false
 	}
-	return catalog.Replica{}, "", false
+	r := dead[max(0, slices.IndexFunc(dead, func(r catalog.Replica) bool { // one that waits must not hold up another
+		to := p.destination(s, r)
+		return to != nil && !p.needsOperator(s, r, to)
+	}))]
+	return r, fmt.Sprintf("%s has been silent for %v", r.HostID, p.host(r.HostID).Silent.Round(time.Second)), true
 }
 
 func (p *planner) leaving(s *Slot) (catalog.Replica, string, bool) {
@@ -212,6 +228,7 @@ func (p *planner) destination(s *Slot, remove catalog.Replica) *Host {
 			continue
 		}
 		if best == nil || cmp.Or(cmp.Compare(p.inZone(s, h.Zone, remove), p.inZone(s, best.Zone, remove)),
+			rank(p.givesMajority(s, remove, h))-rank(p.givesMajority(s, remove, best)),
 			cmp.Compare(p.held[h.ID], p.held[best.ID]), cmp.Compare(p.partitions[h.ID], p.partitions[best.ID])) < 0 {
 			best = h
 		}
@@ -227,6 +244,8 @@ func (p *planner) move(s *Slot, remove catalog.Replica, reason string) {
 	switch {
 	case to == nil:
 		m.Waits = "no other host can take it"
+	case p.needsOperator(s, remove, to):
+		m.Waits = waitsForZone(remove, to)
 	case p.busy[to.ID] >= changesPerHost || from != nil && from.Alive && p.busy[from.ID] >= changesPerHost:
 		m.Waits = waitsForOthers
 	default:
@@ -305,7 +324,7 @@ func (p *planner) share(from, to *Host) (best *Slot, replica catalog.Replica) {
 			continue
 		}
 		r := s.Replicas[at]
-		if p.inZone(s, to.Zone, r) > p.inZone(s, from.Zone, r) {
+		if p.inZone(s, to.Zone, r) > p.inZone(s, from.Zone, r) || p.givesMajority(s, r, to) {
 			continue
 		}
 		if rest := max(surplus-2*s.Partitions, 2*s.Partitions-surplus); best == nil || rest < bestRest {

@@ -50,6 +50,8 @@ type Config struct {
 	Shards int
 	// Zones maps the ids of Members to their data centers, so that each shard spans several. Default nil: unknown.
 	Zones map[string]string
+	// Zone is the data center of this host, for the status. Default "": its entry in Zones.
+	Zone string
 	// PassOn makes this host forward requests to the responsible leader, so that clients need to know only one metadata
 	// host. Default false.
 	PassOn bool

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -164,6 +165,9 @@ func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeResponse 
 	}
 	count, total := s.edge.demand(now.Add(-s.cfg.DeadAfter))
 	answer := &metadata.EdgeResponse{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest()}
+	if count > 1 && info.Vitals.Level >= feature.WholeCopies { // the last frontend keeps its clients
+		answer.Gap = s.gaps.of(info.ID)
+	}
 	s.machine.read(func(c *catalog.Catalog) {
 		for _, own := range info.Demands {
 			account, ok := c.Identity(catalog.IdentityID{Account: own.Account})

@@ -10,14 +10,15 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
+	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
 // giveUp lets slots go on without most of their replicas, because an operator says that some hosts never come back.
 //
-// The catalog first decides that each such slot has one replica, and that the hosts are removed forever. So none of
-// their processes runs an old replica again, whatever comes between the steps. Then the manager makes the replica that
-// is left the only member of its group (placement.Next), and gives the slot others as soon as there are hosts for them.
+// The catalog first decides that each such slot has only its survivors, and that the hosts are removed forever. So none
+// of their processes runs an old replica again, whatever comes between the steps. Then the manager makes the survivors
+// the only members of their group (placement.Next), and gives the slot others as soon as there are hosts for them.
 func (s *Server) giveUp(ctx context.Context, body []byte) ([]byte, error) {
 	var request metadata.GiveUpRequest
 	if err := json.Unmarshal(body, &request); err != nil {
@@ -37,6 +38,9 @@ func (s *Server) giveUp(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	answer := metadata.GiveUpResponse{Refusal: refusal}
 	for i := range lost {
+		if s.level() < feature.WholeCopies {
+			lost[i].Others = nil
+		}
 		answer.Slots = append(answer.Slots, s.describeSurvivingSlot(&lost[i]))
 	}
 	if refusal != "" || !request.Do {
@@ -79,15 +83,14 @@ func (s *Server) isRemoved(id string) (removed bool) {
 	return removed
 }
 
-// keepOnly makes the catalog give up all replicas of a slot but one. The slot first gets a change if it never had one,
+// keepOnly makes the catalog keep only the survivors of a slot. The slot first gets a change if it never had one,
 // because only then the replicas that it has count for their data folders alone.
 func (s *Server) keepOnly(ctx context.Context, r *placement.SurvivingReplica) error {
-	its := r.Slot.Slot
+	its, kept := r.Slot.Slot, append([]catalog.Replica{r.Keep}, r.Others...)
 	if !its.Changed {
-		gone := its.Replicas[0]
-		if gone == r.Keep {
-			gone = its.Replicas[1]
-		}
+		gone := its.Replicas[slices.IndexFunc(its.Replicas, func(r catalog.Replica) bool {
+			return !slices.Contains(kept, r)
+		})]
 		if err := s.changeSlot(ctx, catalog.KindBeginChange, catalog.SlotChange{Slot: r.Number,
 			Add: catalog.Replica{HostID: gone.HostID}, Remove: gone}); err != nil {
 			return err
@@ -95,7 +98,7 @@ func (s *Server) keepOnly(ctx context.Context, r *placement.SurvivingReplica) er
 		its = s.view().slots[r.Number]
 	}
 	return s.changeSlot(ctx, catalog.KindSettleSlot, catalog.SlotChange{Slot: r.Number, Add: its.Add, Remove: its.Remove,
-		Replicas: []catalog.Replica{r.Keep}})
+		Replicas: kept})
 }
 
 func (s *Server) changeSlot(ctx context.Context, kind catalog.Kind, change catalog.SlotChange) error {
@@ -109,11 +112,14 @@ func (s *Server) changeSlot(ctx context.Context, kind catalog.Kind, change catal
 // describeSurvivingSlot says what a slot loses, as far as this host has heard of it.
 func (s *Server) describeSurvivingSlot(r *placement.SurvivingReplica) metadata.SurvivingSlot {
 	known := metadata.SurvivingSlot{Slot: r.Number, Partitions: r.Partitions, Keeps: r.Keep.HostID,
-		Entry: r.Status.LastIndex}
+		Entry: r.Status.LastIndex, Gap: r.Gap}
+	for _, other := range r.Others {
+		known.AlsoKeeps = append(known.AlsoKeeps, other.HostID)
+	}
 	for _, h := range s.liveness.all() {
 		for _, placed := range r.Placed() {
 			group, ok := h.group(int(r.Number), placed.Number)
-			if !ok || placed == r.Keep || placed.HostID != h.info.Host.ID {
+			if !ok || placed == r.Keep || slices.Contains(r.Others, placed) || placed.HostID != h.info.Host.ID {
 				continue
 			}
 			// A longer log that ends in an earlier term has only entries more that were never acknowledged.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"chasqui/metadata/copies"
 	"chasqui/node/metrics"
 )
 
@@ -51,6 +52,12 @@ func (s *Server) Metrics(page *metrics.Page) {
 	for slot := range v.own() {
 		group := fmt.Sprintf("slot-%d", slot)
 		page.Add("chasqui_state_mismatch_total", float64(s.mismatches.of(group)), group)
+	}
+	own := s.cell(&v, now)
+	for i := range own.Slots {
+		group := own.Copies(&own.Slots[i])
+		spare, _ := group.Spare(copies.Nothing)
+		page.Add("chasqui_spare_copies", float64(max(0, spare)), fmt.Sprintf("slot-%d", own.Slots[i].Number))
 	}
 	if v.backups.LatestMs != 0 {
 		page.Add("chasqui_backup_age_seconds", float64(max(0, now.UnixMilli()-v.backups.LatestMs))/1000)

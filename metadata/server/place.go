@@ -100,6 +100,7 @@ func (p *placementState) steps() (steps []placement.Step) {
 		cell.Hosts[i].Declines = ok && now.Sub(at) < declineKeep
 	}
 	p.note(cell, now)
+	s.gaps.observe(cell, now)
 	next := cell.Steps()
 	s.steps.Store(&next)
 	for _, step := range next {
@@ -213,7 +214,7 @@ func (s *Server) ask(ctx context.Context, step *placement.Step) (failed *placeme
 // cell returns what this host knows of the backend hosts and their slots.
 func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	cell := &placement.Cell{Replicas: s.cfg.Replicas, ReplaceAfter: s.cfg.ReplaceAfter, SettleTime: s.cfg.SettleTime}
-	heard, incomplete := make([][]replicas.Status, len(v.slots)), make([][]string, len(v.slots))
+	heard := make([][]replicas.Status, len(v.slots))
 	for _, h := range v.hosts {
 		host := placement.Host{ID: h.ID, Zone: h.Zone, Incarnation: h.Incarnation, Decided: v.decided[h.ID],
 			Silent: now.Sub(s.started)}
@@ -224,13 +225,10 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 			})
 			host.Slow = last.info.Vitals.LastSync >= replication.SlowCommit
 			host.Crashes = s.restarts.loops(hostInRole{h.ID, secure.BackendHost}, now)
-			host.Free = last.info.Vitals.FreeBytes
+			host.Free, host.Problems = last.info.Vitals.FreeBytes, last.info.Problems
 			for _, group := range last.info.Groups {
 				if host.Alive && int(group.Group) < len(heard) {
 					heard[group.Group] = append(heard[group.Group], group)
-					if health.LacksMessages(last.info.Problems, group.Name) {
-						incomplete[group.Group] = append(incomplete[group.Group], h.ID)
-					}
 				}
 			}
 		}
@@ -238,7 +236,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	}
 	for slot, its := range v.own() {
 		cell.Slots = append(cell.Slots, placement.Slot{Slot: *its, Number: uint16(slot), Partitions: v.load[slot],
-			Heard: heard[slot], Incomplete: incomplete[slot]})
+			Heard: heard[slot]})
 	}
 	return cell
 }

@@ -32,6 +32,7 @@ type Server struct {
 	problems *health.List // cluster-wide problems that this host detects, not its own
 
 	mismatches mismatches
+	gaps       gapWatch
 
 	own    *catalogService // the root
 	shards shards

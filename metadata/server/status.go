@@ -64,7 +64,7 @@ func (s *Server) edgeStatus(now time.Time) metadata.EdgeViews {
 
 func (s *Server) memberStatus() metadata.MemberStatus {
 	member := metadata.MemberStatus{ID: s.cfg.HostID, Reachable: true, StartedMs: s.cfg.Started.UnixMilli(),
-		Group: s.replica.Status(), Vitals: s.cfg.Vitals()}
+		Group: s.replica.Status(), Vitals: s.cfg.Vitals(), Zone: cmp.Or(s.cfg.Zone, s.cfg.Zones[s.cfg.HostID])}
 	for _, m := range s.cfg.Members {
 		if m.ID == s.cfg.HostID {
 			member.Address = m.Address

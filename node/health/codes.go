@@ -172,6 +172,8 @@ const (
 	CellIncomplete Code = "cell-incomplete"
 	// CellsFull: no cell has room for new queues.
 	CellsFull Code = "cells-full"
+	// LayoutUnsafe: the loss of one data center or host would stop a group, even if all its copies were whole.
+	LayoutUnsafe Code = "layout-unsafe"
 	// CellForgotten: the managers of a cell have lost what they knew of it.
 	CellForgotten Code = "cell-forgotten"
 )
@@ -231,6 +233,7 @@ const (
 	CategoryDropped                  // nearly all messages for a queue or a topic are dropped
 	CategoryCap                      // a cap is nearly reached
 	CategoryFrontend                 // other frontends do the background work of a frontend
+	CategoryLayout                   // copies are too few, or too many are in one data center
 )
 
 // kind has the properties that all problems with one code share.
@@ -278,8 +281,11 @@ var kinds = map[Code]kind{
 		remedy: "Wait, and keep the other hosts running: until the host has caught up, the loss of another one " +
 			"stops the slots that they share."},
 	CopyIncomplete: {severity: Warning,
-		remedy: "Keep the other hosts running until the copy is whole. Look in the kernel's log for the reason why " +
-			"this disk has lost or damaged files."},
+		remedy: "Keep the other hosts running until the copy is whole. Unless this host is new or was away, look in " +
+			"the kernel's log for the reason why its disk has lost or damaged files."},
+	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
+		remedy: "Add hosts, so that no data center and no host has half of the copies. That needs three of each: see " +
+			"\"Several data centers\" in docs/cluster.md. Until then, keep backups at another place."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +

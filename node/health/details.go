@@ -1,8 +1,8 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -98,9 +98,14 @@ func (p Problem) ReplicaHosts() []string {
 	return nil
 }
 
-// LacksMessages reports whether the problems of a host say that its replica of a group is no whole copy.
-func LacksMessages(problems []Problem, group string) bool {
-	return slices.ContainsFunc(problems, func(p Problem) bool { return p.Code == CopyIncomplete && p.Subject == group })
+// MissingMessages returns the text of the problem by which a host lacks stored messages of a group, or "".
+func MissingMessages(problems []Problem, group string) string {
+	for _, p := range problems {
+		if p.Code == CopyIncomplete && p.Subject == group || p.Code == ReadsFail {
+			return cmp.Or(p.Text, string(p.Code))
+		}
+	}
+	return ""
 }
 
 // Link is the direction in which calls fail in a LinkBroken problem. Its ends are host IDs.

@@ -128,6 +128,8 @@ var Table = []Metric{
 	{"chasqui_state_mismatch_total", Counter, Groups, []string{"group"}, "How often replicas that must be equal " +
 		"differed. Metadata hosts show those of slots"},
 
+	{"chasqui_spare_copies", Gauge, Metadata, []string{"group"},
+		"Whole copies of a slot beyond a majority: how many more hosts it may lose"},
 	{"chasqui_cell_used_ratio", Gauge, Metadata, []string{"cell"}, "Use of the cell's scarcest resource, from 0 to 1"},
 	{"chasqui_cell_partitions", Gauge, Metadata, []string{"cell"}, "Partitions of queues in a cell"},
 	{"chasqui_cell_silent_seconds", Gauge, Metadata, []string{"cell"}, "Time since the managers of a cell have reported"},

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -16,14 +17,14 @@ func TestAGroupGoesOnWithOneCopy(t *testing.T) {
 		propose(t, leader, "a", "b")
 		eventually(t, "all have it", func() bool { return len(kept.machine.list()) == 2 && len(other.machine.list()) == 2 })
 		index := kept.replica.Configuration().Index
-		require.ErrorIs(t, kept.replica.ForceSingleMember(t.Context(), index), ErrChanged, "the others answer")
+		require.ErrorIs(t, kept.replica.ForceMembers(t.Context(), index, nil), ErrChanged, "the others answer")
 
 		leader.stop()
 		other.stop()
-		require.ErrorIs(t, kept.replica.ForceSingleMember(t.Context(), index+1), ErrChanged,
+		require.ErrorIs(t, kept.replica.ForceMembers(t.Context(), index+1, nil), ErrChanged,
 			"that was meant for other members")
 		eventually(t, "it goes on", func() bool {
-			return kept.replica.ForceSingleMember(t.Context(), index, []byte("first")) == nil
+			return kept.replica.ForceMembers(t.Context(), index, nil, []byte("first")) == nil
 		})
 		eventually(t, "it leads", kept.replica.IsLeader)
 		propose(t, kept, "c")
@@ -78,7 +79,7 @@ func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
 			kept, lost := end(t, c, leader)
 			lost.stop()
 			eventually(t, "it goes on", func() bool {
-				return kept.replica.ForceSingleMember(t.Context(), kept.replica.Configuration().Index) == nil
+				return kept.replica.ForceMembers(t.Context(), kept.replica.Configuration().Index, nil) == nil
 			})
 			eventually(t, "it leads", kept.replica.IsLeader)
 			propose(t, kept, "c")
@@ -104,5 +105,28 @@ func TestAnElectionIsNoReasonForASnapshot(t *testing.T) {
 			return s.AppliedIndex == s.LastIndex && s.AppliedIndex > s.SnapshotIndex
 		})
 		require.False(t, host.replica.snapshotDue())
+	})
+}
+
+func TestAGroupGoesOnWithTwoOfFiveCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 5, testConfig())
+		leader := c.leader(t)
+		others := slices.DeleteFunc(slices.Clone(c.hosts), func(h *testHost) bool { return h == leader })
+		first, second := others[0], others[1]
+		propose(t, leader, "a")
+		eventually(t, "both have it", func() bool { return len(first.machine.list())+len(second.machine.list()) == 2 })
+		for _, h := range []*testHost{others[2], others[3], leader} {
+			h.stop()
+		}
+		members := first.replica.Configuration()
+		require.ErrorIs(t, first.replica.ForceMembers(t.Context(), members.Index, members.Voters), ErrChanged)
+		eventually(t, "they go on", func() bool {
+			return first.replica.ForceMembers(t.Context(), members.Index, []MemberName{second.replica.Name()}) == nil
+		})
+		eventually(t, "the first leads", first.replica.IsLeader)
+		propose(t, first, "b")
+		eventually(t, "the second follows", func() bool { return len(second.machine.list()) == 2 })
+		require.Len(t, second.replica.Configuration().Voters, 2)
 	})
 }

@@ -132,6 +132,9 @@ var features = []feature{
 		chance: 0.08, needs: "three metadata hosts that stay, with single roles", fits: (*Scenario).canLoseCatalog}),
 	loss(feature{name: LossMetadataHost, about: "a metadata host is lost with its name, and another takes its place",
 		chance: 0.4, needs: "hosts with keys, and no shards", fits: (*Scenario).canLoseMetadataHost}),
+	loss(feature{name: LossDispensable, about: "a host or a zone is destroyed as soon as the product can do without it",
+		chance: 0.3, newOnly: true, draw: (*drawer).twoZones, needs: "no fault " + string(BacklogRot),
+		fits: (*Scenario).canLoseDispensable}),
 	step("loss", func(d *drawer) { d.Topology.SpareMetadata += d.sparesForLosses() }),
 
 	{chance: always, when: (*Scenario).hasRelease, draw: (*drawer).spareRelease},

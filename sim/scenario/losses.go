@@ -13,6 +13,7 @@ const (
 	LossCatalog      = "lost-catalog"       // the disks of two of the three metadata hosts
 	LossMetadataHost = "lost-metadata-host" // the machine of a metadata host, with its name
 	LossBacklog      = "lost-backlog"       // parts of a backlog, at the same bytes on all hosts
+	LossDispensable  = "lost-dispensable"   // a host or a zone, as soon as the product says that it can do without
 )
 
 // LostHosts is how many backend hosts LossHosts takes away.
@@ -54,6 +55,16 @@ func (s *Scenario) canLoseCatalog() bool {
 
 func (s *Scenario) canLoseMetadataHost() bool {
 	return s.Topology.HasHostKeys() && s.Topology.Shards == 0
+}
+
+// canLoseDispensable excludes rot in every copy, which no scan of a run reads.
+func (s *Scenario) canLoseDispensable() bool { return !slices.Contains(s.Kinds(), BacklogRot) }
+
+// twoZones gives some seeds a layout in which one zone has most copies.
+func (d *drawer) twoZones() {
+	if d.random.IntN(3) == 0 && d.Topology.Zones == 3 && !slices.Contains(d.Kinds(), ZoneOutage) {
+		d.Topology.Zones = 2
+	}
 }
 
 // Loses reports whether the run ends with a loss.

@@ -116,6 +116,7 @@ var besidesFaults = map[string]Scenario{
 	LossBacklog:            endsWith(LossBacklog, Topology{SnapshotEntries: 15, OpenMessages: 16}),
 	LossCatalog:            endsWith(LossCatalog, Topology{}),
 	LossCell:               endsWith(LossCell, Topology{Cells: 2}),
+	LossDispensable:        endsWith(LossDispensable, Topology{SnapshotEntries: 15, OpenMessages: 2}),
 	LossHosts:              endsWith(LossHosts, Topology{Backends: 4, Slots: 3, Replacements: LostHosts}),
 	LossMetadataHost:       endsWith(LossMetadataHost, Topology{Secured: true, SpareMetadata: 1}),
 	"lost-rack":            {Topology: Topology{VIPs: 4}},

@@ -36,10 +36,11 @@ type StockKind string
 
 // The kinds of queues.
 const (
-	StockStandard StockKind = "stock"
-	StockFIFO     StockKind = "stock.fifo"
-	StockLog      StockKind = "stock-log"     // a consumer group reads it
-	StockFailing  StockKind = "stock-failing" // each message moves to a dead-letter queue
+	StockStandard   StockKind = "stock"
+	StockFIFO       StockKind = "stock.fifo"
+	StockLog        StockKind = "stock-log"        // a consumer group reads it
+	StockFailing    StockKind = "stock-failing"    // each message moves to a dead-letter queue
+	StockLeaderless StockKind = "stock-leaderless" // it may deliver a deleted message again
 )
 
 // StockMessage is a message of a Stock. Its times are those of Env.Now.
@@ -95,6 +96,9 @@ func NewStock(env Env, endpoint string, key *Key, prefix string, partitions int,
 			q.from = q.to
 		case StockFIFO:
 			q.to = s.create(name, "FifoQueue", "true")
+			q.from = q.to
+		case StockLeaderless:
+			q.to = s.create(name, "ChasquiReplication", "leaderless")
 			q.from = q.to
 		case StockLog:
 			q.to = s.create(name, "ChasquiRetention", "log")
@@ -198,7 +202,7 @@ func (s *Stock) receive(q *stockQueue, wait int, fate Fate) (found []receivedMes
 			s.fail("%s delivers message %s with the body %q, which was not sent there", q.kind, got.MessageID, got.Body)
 			continue
 		}
-		if got.MessageID == m.ID && m.DeleteTo > 0 {
+		if got.MessageID == m.ID && m.DeleteTo > 0 && q.kind != StockLeaderless {
 			if _, returns := fate(m); !returns || m.returned {
 				s.fail("%s delivers message %s, which was deleted at %v", q.kind, m.ID, m.DeleteTo)
 			}

@@ -48,6 +48,8 @@ type Process struct {
 	Ready func(ctx context.Context) (ready bool, detail string)
 	// Serving is like Ready, for /servingz: the process is ready, and can serve some queue at the moment.
 	Serving func(ctx context.Context) (serving bool, detail string)
+	// Gap returns why the process fails /readyz?whole although it is ready, or "".
+	Gap func() string
 	// Metrics adds the metrics of the process to a page.
 	Metrics func(page *metrics.Page)
 }
@@ -164,12 +166,20 @@ func (s *Server) started() (processes []Process, all bool) {
 
 // showReady says whether every role can do its work. /readyz?servingz is /servingz for a caller that does not know the
 // version of this program: releases without that check ignore the query, where the path would get 404.
+// With the query "whole", the check also fails while the other machines must keep running because of this one.
 func (s *Server) showReady(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Has("servingz") {
-		s.showServing(w, r)
-		return
-	}
-	s.showCheck(w, func(p Process) (bool, string) { return p.Ready(r.Context()) })
+	query := r.URL.Query()
+	s.showCheck(w, func(p Process) (bool, string) {
+		if query.Has("whole") {
+			if gap := p.Gap(); gap != "" {
+				return false, gap
+			}
+		}
+		if query.Has("servingz") {
+			return p.Serving(r.Context())
+		}
+		return p.Ready(r.Context())
+	})
 }
 
 // showServing says whether clients should come here.

@@ -31,6 +31,8 @@ type Report struct {
 	// what blocks the rise.
 	Level     int    `json:"level"`
 	LevelNote string `json:"level_note,omitempty"`
+	// Survives says which further loss the cluster would survive. It is nil if no metadata host answers.
+	Survives *metadata.Survival `json:"survives,omitempty"`
 	// Backup is nil if no backup is complete. Its age does not affect Healthy.
 	Backup *Backup `json:"backup,omitempty"`
 	// Placement says what moves between hosts, and what stands in the way.

@@ -40,6 +40,8 @@ type overviewView struct {
 	// Served says what clients got in the last seconds: of sends, and of receives. It is nil for customers.
 	Served       *metadata.Served `json:"served"`
 	Installation *installation    `json:"installation"` // nil for customers
+	// Survives says which further loss the cluster would survive. It is "" for customers.
+	Survives string `json:"survives"`
 	// Missing says why the numbers of the queues are missing. It is "" if they are there.
 	Missing string `json:"missing"`
 	*numbers
@@ -62,7 +64,7 @@ func (c *Console) overview(q *pageRequest) (any, error) {
 	if q.session.isOperator() {
 		view.Served = &served
 		if len(status.Members) > 0 {
-			view.Installation = c.watcher.observe(status, q.now)
+			view.Installation, view.Survives = c.watcher.observe(status, q.now), status.Survival().Text
 		}
 	} else {
 		d.RestrictTo(customerOf(q.session.principal))

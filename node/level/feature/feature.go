@@ -200,6 +200,8 @@ const (
 const (
 	// Balances makes partitions count queue.Outcomes and frontends report refused sends. Lists show these, and the caps.
 	Balances = 11
+	// WholeCopies adds MemberStatus.Zone and EdgeResponse.Gap, and lets "host give-up" keep several replicas of a slot.
+	WholeCopies = 11
 	// SpilledSettings applies changes of the retention and of a FIFO delay to spilled messages as to resident ones.
 	SpilledSettings = 11
 	// FullSubscriptions gives topics a share of their account's cap, and lets frontends use backend.Admission.

@@ -16,7 +16,11 @@ import (
 const placementInterval = 5 * time.Second
 
 // Placement checks that all replicas end on the hosts where they belong.
-type Placement struct{ harness.Base }
+type Placement struct {
+	harness.Base
+	// advised is true once the operator has followed the advice to remove a host.
+	advised bool
+}
 
 // Check has the operator look at the status until all replicas are in their places.
 func (c *Placement) Check() error {
@@ -39,8 +43,11 @@ func (c *Placement) Check() error {
 	c.Operator.Go("status", func() {
 		for wrong != "" {
 			if !c.Cluster.OperatorBusy {
-				wrong = c.misplaced(operator.Run(c.Operator, []string{"status", "-o", "json"}, 0).Said)
-				c.removeDrained(operator, wrong)
+				said := operator.Run(c.Operator, []string{"status", "-o", "json"}, 0).Said
+				c.checkMajorities(said)
+				if wrong = c.misplaced(said); wrong != "" {
+					c.removeGone(operator, said)
+				}
 			}
 			c.Operator.Sleep(placementInterval)
 		}
@@ -50,13 +57,34 @@ func (c *Placement) Check() error {
 	})
 }
 
-// removeDrained follows the advice of the status for a drained host that has lost its power for good. The cluster
-// expects a drained host back, so it does not replace its replicas unasked.
-func (c *Placement) removeDrained(operator *cluster.Console, advice string) {
+// checkMajorities demands that no zone has got most replicas of a slot, unless an operator has removed a host.
+func (c *Placement) checkMajorities(said string) {
+	if c.Scenario.Topology.Zones < 3 || c.advised || c.Cluster.Versions.Release.Level > 0 ||
+		slices.ContainsFunc(c.Cluster.Members, func(m *cluster.Member) bool { return m.Removing }) {
+		return
+	}
+	status, _ := cluster.ReadPlacement(said)
+	for _, slot := range status.Slots {
+		inZone := map[int]int{}
+		for _, m := range c.Cluster.Resolve(slot.Hosts()) {
+			if inZone[m.Spec.Zone]++; !slot.Moving && len(slot.Replicas) > 1 && 2*inZone[m.Spec.Zone] > len(slot.Replicas) {
+				c.Violate(faults.RuleReplicas, fmt.Sprintf("no operator has asked for it, and most replicas of slot %d are "+
+					"in one zone: %s", slot.Slot, strings.Join(slot.Hosts(), ", ")))
+			}
+		}
+	}
+}
+
+// removeGone follows the advice of the status for a host that has lost its power for good. The cluster does not replace
+// a host unasked if it was drained, or if another zone would get a majority.
+func (c *Placement) removeGone(operator *cluster.Console, advice string) {
 	for _, m := range c.Cluster.OfRole(scenario.RoleBackend) {
 		gone := func(a *faults.Active) bool { return a.Stays && slices.Contains(a.Hosts, m) }
-		if strings.Contains(advice, m.Spec.Name+" is drained and has been silent") &&
-			slices.ContainsFunc(c.Faults.Active, gone) {
+		advises := strings.Contains(advice, m.Spec.Name+" is drained and has been silent") ||
+			strings.Contains(advice, "accept that with chasqui host remove "+m.Spec.Name) ||
+			strings.Contains(advice, "remove the hosts that will not return")
+		if advises && slices.ContainsFunc(c.Faults.Active, gone) {
+			c.advised = true
 			operator.Run(c.Operator, []string{"host", "remove", m.Spec.Name, "--wait=1s"}, cluster.RemovePatience)
 		}
 	}

@@ -114,6 +114,9 @@ func (c *Cluster) boot(m *Member) {
 	if c.Scenario.Topology.Protected { // the previous version may not know the flags
 		env = append(append(env, c.Files.issuerVariables()...), "CHASQUI_PLAIN_SESSIONS=true")
 	}
+	if m.Spec.Role == scenario.RoleMetadata || m.Spec.Role == scenario.RoleManager { // releases lack the flag
+		env = append(env, fmt.Sprintf("CHASQUI_ZONE=zone-%d", m.Spec.Zone+1))
+	}
 	if c.Files.AdmitsCertificates() {
 		env = append(env, "CHASQUI_AUTHORITY="+AuthorityDomain+"=/data/"+AuthorityName)
 	}

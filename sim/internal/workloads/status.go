@@ -168,7 +168,7 @@ func (w *Status) CheckIdle() error {
 // and a move task that has failed is not started again.
 func (w *Status) staleFinding(findings []cluster.Finding) string {
 	for _, f := range findings {
-		felt := f.Code == "sends-fail" || f.Code == "receives-fail" || f.Severity == "notice"
+		felt := f.Code == "sends-fail" || f.Code == "receives-fail" || f.Severity == "notice" && f.Code != "layout-unsafe"
 		ofErrand := strings.Contains(f.Subject, errandMark) || strings.Contains(f.Subject, errandAccount)
 		if felt && f.Subject != "move task" && !ofErrand && !w.provoked(f) && (w.Key == nil || !w.isOfDisabledKey(f)) {
 			return fmt.Sprintf("the status still says %s %s: %s", f.Code, f.Subject, f.Text)

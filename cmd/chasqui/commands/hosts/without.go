@@ -91,8 +91,8 @@ type giveUpCommand struct {
 
 // Help is shown by chasqui host give-up --help.
 func (*giveUpCommand) Help() string {
-	return `Use this only if most copies of some slots are permanently lost. Such a slot continues with the remaining copy. Acknowledged messages that are not in this copy
-are lost, and messages that were deleted after its end come again.
+	return `Use this only if most copies of some slots are permanently lost. Such a slot continues with the remaining copies. Acknowledged messages that are not in these copies
+are lost, and messages that were deleted after their end come again.
 
 Without --accept-loss nothing changes: the command shows what would be lost. It refuses if the cluster can continue without loss.
 
@@ -161,7 +161,11 @@ func remnantRows(lost []metadata.SurvivingSlot) (rows [][]string) {
 		if !r.LastHeard.IsZero() {
 			ahead, heard = fmt.Sprintf("%d entries", r.Ahead), r.LastHeard.Format(time.RFC3339)
 		}
-		rows = append(rows, []string{strconv.Itoa(int(r.Slot)), strconv.Itoa(r.Partitions), r.Keeps,
+		keeps := strings.Join(append([]string{r.Keeps}, r.AlsoKeeps...), ",")
+		if r.Gap != "" {
+			ahead += "; " + r.Gap
+		}
+		rows = append(rows, []string{strconv.Itoa(int(r.Slot)), strconv.Itoa(r.Partitions), keeps,
 			strconv.FormatUint(r.Entry, 10), ahead, heard})
 	}
 	return rows

@@ -73,8 +73,9 @@ spec:
             - {name: admin, containerPort: 9325}
           # A pod is ready when it has everything that the others have. An update must not stop the next pod before.
           # It must also be able to serve some queue. The path is /servingz in a form that older images answer as /readyz.
+          # With "whole", a pod that loses messages later uses up the disruption budget, so that no other pod is drained.
           readinessProbe:
-            httpGet: {path: "/readyz?servingz", port: admin}
+            httpGet: {path: "/readyz?servingz&whole", port: admin}
             failureThreshold: 2
             periodSeconds: 2
             timeoutSeconds: 5

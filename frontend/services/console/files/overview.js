@@ -15,7 +15,8 @@ export function overviewPage(view) {
       const some = (urgent) => problemList({ ...data, problems: data.problems.filter((p) => p.urgent === urgent) });
       const verdict = html`${headline(data)}${some(true)}${attention(data)}${some(false)}${hostsAreWell(data)}`;
       const { totals, rates, history } = data;
-      const hosts = data.installation ? html`<section><h2><a href="/console/hosts">Hosts</a></h2>${picture(data.installation)}</section>` : '';
+      const survives = html`<p class="soft">The cluster ${data.survives}.</p>`;
+      const hosts = data.installation ? html`<section><h2><a href="/console/hosts">Hosts</a></h2>${survives}${picture(data.installation)}</section>` : '';
       if (data.missing) return html`${verdict}<p class="soft">${data.missing}</p>${hosts}`;
       const trouble = data.problems.length > 0; // then the picture comes first
       return html`${verdict}${trouble ? hosts : ''}<p class="soft">${many(data.queues, 'queue')}, counted ${moment(data.counted)}</p>

@@ -68,6 +68,11 @@ type loss struct {
 type lossStatus struct {
 	cluster.SlotStatus
 	Problems []cluster.Finding
+	Survives struct {
+		Host bool `json:"any_host"`
+		Zone bool `json:"any_zone"`
+		Text string
+	}
 	Metadata []struct {
 		ID        string
 		LastIndex uint64 `json:"last_index"`
@@ -163,6 +168,9 @@ func (l *loss) run() {
 		l.loseMetadataHost()
 	case scenario.LossBacklog:
 		l.loseBacklog()
+	case scenario.LossDispensable:
+		l.loseDispensable()
+		return // no machine replaces the lost ones
 	}
 	l.stock.CheckSettings()
 	for until := l.Operator.Now() + calmWithin; !l.isHealthy(); l.Operator.Sleep(statusInterval) {

@@ -1,0 +1,34 @@
+package server
+
+import (
+	"fmt"
+
+	"chasqui/node/health"
+)
+
+// Problems returns the problems of the host, for its heartbeat. It adds the copies that have not been whole since the
+// start, so that no heartbeat shows a current replica before its gaps.
+func (s *Server) Problems() []health.Problem {
+	problems := s.host.Problems.Problems()
+	add := func(slots []uint16, text string) {
+		for _, slot := range slots {
+			name := fmt.Sprint("slot-", slot)
+			if health.MissingMessages(problems, name) == "" && len(problems) < health.ProblemsMax {
+				problems = append(problems, health.Problem{Code: health.CopyIncomplete, Subject: name, Text: text})
+			}
+		}
+	}
+	add(s.AwaitingRepair(), "this copy has lacked stored messages since its start")
+	add(s.MembersNotReady(), "its queues without a leader have not caught up since its start")
+	return problems
+}
+
+// AwaitingRepair returns the slots whose replicas still copy stored messages that they lacked at their start.
+func (s *Server) AwaitingRepair() (slots []uint16) {
+	for _, slot := range s.all() {
+		if slot.AwaitsRepair() {
+			slots = append(slots, slot.Number())
+		}
+	}
+	return slots
+}
