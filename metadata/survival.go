@@ -195,7 +195,12 @@ func (s *SlotStatus) copies(hosts map[string]copies.Host) copies.Group {
 	for i := range s.Replicas {
 		placed = append(placed, replicas.NameOf(s.Replicas[i].HostID, 0))
 	}
-	return copies.Of(s.name(), s.heard(), placed, func(id string) copies.Host { return hosts[id] })
+	heard := s.heard()
+	return copies.Of(s.name(), heard, placed, func(id string) copies.Host {
+		host := hosts[id]
+		host.Silent = !copies.Reports(heard, id)
+		return host
+	})
 }
 
 // hosts returns the hosts that store data, by their IDs.
@@ -217,7 +222,7 @@ func (s *Status) hosts() map[string]copies.Host {
 	}
 	for i := range s.Backends {
 		if b := &s.Backends[i]; b.Registration == RegistrationAccepted {
-			add(b.Host.ID, b.Host.Zone, b.Host.Address, copies.Host{Silent: !b.Alive, Problems: b.Problems})
+			add(b.Host.ID, b.Host.Zone, b.Host.Address, copies.Host{Problems: b.Problems})
 		}
 	}
 	return hosts

@@ -19,7 +19,8 @@ func inZones(zones ...string) *Status {
 		id := fmt.Sprint("h", i)
 		s.Backends = append(s.Backends, BackendStatus{Host: catalog.Host{ID: id, Zone: zone, Address: id + ":1"},
 			Alive: true, Registration: RegistrationAccepted})
-		s.Slots[0].Replicas = append(s.Slots[0].Replicas, ReplicaStatus{HostID: id, Heard: true})
+		s.Slots[0].Replicas = append(s.Slots[0].Replicas,
+			ReplicaStatus{HostID: id, Heard: true, Group: replicas.Status{HostID: id}})
 		leader.Configuration.Voters = append(leader.Configuration.Voters, replicas.MemberName(id))
 		leader.Followers = append(leader.Followers, replicas.FollowerStatus{ID: id, Match: 9, Lag: 1})
 	}
@@ -57,6 +58,7 @@ func TestWhichLossIsSurvived(t *testing.T) {
 			s.Slots[0].Changing, s.Slots[0].Replicas = true, append(s.Slots[0].Replicas, ReplicaStatus{HostID: "new"})
 		}, notH0 + "there are too few others", "a copy is missing until new has caught up"},
 		{"a b c", has(health.CopyIncomplete), notH0 + "the copy of h2 is not whole (9s)", ""},
+		{"a b c", func(s *Status) { s.Slots[0].Replicas[2].Heard = false }, notH0 + "h2 does not answer", ""},
 		{"a b c", has(health.ReadsFail), notH0 + "the copy of h2 is not whole (9s)", ""},
 		{"a b c", has(health.DiskFull), notH0 + "h2 is behind the leader, and its disk is full", ""},
 		{"a a b b c", has(health.CopyIncomplete), notA, ""},

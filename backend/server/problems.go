@@ -9,6 +9,7 @@ import (
 // Problems returns the problems of the host, for its heartbeat. It adds the copies that have not been whole since the
 // start, so that no heartbeat shows a current replica before its gaps.
 func (s *Server) Problems() []health.Problem {
+	awaiting := s.AwaitingRepair() // first, because a repair reports its gaps before it ends
 	problems := s.host.Problems.Problems()
 	add := func(slots []uint16, text string) {
 		for _, slot := range slots {
@@ -18,7 +19,7 @@ func (s *Server) Problems() []health.Problem {
 			}
 		}
 	}
-	add(s.AwaitingRepair(), "this copy has lacked stored messages since its start")
+	add(awaiting, "this copy has lacked stored messages since its start")
 	add(s.MembersNotReady(), "its queues without a leader have not caught up since its start")
 	return problems
 }

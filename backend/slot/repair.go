@@ -57,10 +57,9 @@ func (s *Slot) repairSegments(ctx context.Context) {
 	}
 }
 
-// AwaitsRepair reports whether the replica has caught up with the log, and still copies segments that it lacked at its
-// start.
+// AwaitsRepair reports whether the replica lacks segments, and has not tried to copy them since its start.
 func (s *Slot) AwaitsRepair() bool {
-	return !s.repaired.Load() && s.replica.Ready() && len(s.missingSegments()) > 0
+	return !s.repaired.Load() && len(s.missingSegments()) > 0
 }
 
 func (s *Slot) name() string { return fmt.Sprint("slot-", s.number) }

@@ -191,7 +191,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	p.shows(service.Metrics)
 	p.admin.SetQueueMetrics(service.ServeQueueMetrics)
 	p.serve(self.Address, p.judged(func() (healthy, whole bool, detail string) {
-		behind := max(replicas.NotReady()+len(service.AwaitingRepair()), len(service.MembersNotReady()))
+		behind := max(replicas.NotReady(), len(service.AwaitingRepair()), len(service.MembersNotReady()))
 		return judgeBackend(registrar.Accepted(), service.Status(), behind, service.LostReplicas())
 	}))
 	heartbeats := p.host.Tasks.Group()

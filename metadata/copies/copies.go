@@ -26,7 +26,7 @@ const (
 type Host struct {
 	// Zone and Machine are "" if they are unknown.
 	Zone, Machine string
-	// Silent is true if the host's heartbeats have ended, so that its problems are unknown.
+	// Silent is true if no recent heartbeat describes the replica, so that its gaps are unknown.
 	Silent   bool
 	Problems []health.Problem
 }
@@ -54,6 +54,11 @@ func Leader(heard []replicas.Status) (leader *replicas.Status) {
 		}
 	}
 	return leader
+}
+
+// Reports reports whether a host has a replica among some.
+func Reports(heard []replicas.Status, id string) bool {
+	return slices.ContainsFunc(heard, func(r replicas.Status) bool { return r.HostID == id })
 }
 
 // IsCurrent reports whether a follower responds to its leader, and lags by at most LagMax.

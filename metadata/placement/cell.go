@@ -111,7 +111,7 @@ func (c *Cell) Copies(s *Slot) copies.Group {
 		placed = append(placed, nameOf(r))
 	}
 	return copies.Of(s.name(), s.Heard, placed, func(id string) copies.Host {
-		if h := c.host(id); h != nil && h.Alive {
+		if h := c.host(id); h != nil && h.Alive && copies.Reports(s.Heard, id) {
 			return copies.Host{Problems: h.Problems}
 		}
 		return copies.Host{Silent: true}

@@ -14,7 +14,7 @@ func TestOneMachineWithALastingGapIsPicked(t *testing.T) {
 	leader := replicas.Status{HostID: "a", Role: replicas.RoleLeader,
 		Configuration: replicas.Configuration{Voters: []replicas.MemberName{"a", "b", "c"}},
 		Followers:     []replicas.FollowerStatus{{ID: "b", Match: 1, Lag: 900}, {ID: "c", Match: 1, Lag: 900}}}
-	cell := &placement.Cell{Slots: []placement.Slot{{Heard: []replicas.Status{leader}}},
+	cell := &placement.Cell{Slots: []placement.Slot{{Heard: []replicas.Status{leader, {HostID: "b"}, {HostID: "c"}}}},
 		Hosts: []placement.Host{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: true}}}
 	var w gapWatch
 	now := time.Unix(1, 0)

@@ -2,7 +2,9 @@ package adminserver
 
 import (
 	"bytes"
+	"context"
 	"io/fs"
+	"net/http/httptest"
 	"os"
 	"path"
 	"strings"
@@ -35,5 +37,15 @@ func TestEveryMetricIsShown(t *testing.T) {
 	}))
 	for _, m := range metrics.Table {
 		require.True(t, bytes.Contains(text.Bytes(), []byte(m.Name)), m.Name)
+	}
+}
+
+func TestAGapFailsOnlyTheProbeThatAsksForIt(t *testing.T) {
+	passes := func(context.Context) (bool, string) { return true, "" }
+	s := &Server{roles: 1, processes: []Process{{Ready: passes, Serving: passes, Gap: func() string { return "9 MiB" }}}}
+	for query, want := range map[string]int{"": 200, "servingz": 200, "whole": 503, "servingz&whole": 503} {
+		answer := httptest.NewRecorder()
+		s.showReady(answer, httptest.NewRequest("GET", "/readyz?"+query, nil))
+		require.Equal(t, want, answer.Code, query)
 	}
 }
