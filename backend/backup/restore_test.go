@@ -522,3 +522,28 @@ func TestRestoredMessagesWaitForOlderOnesAtTheSource(t *testing.T) {
 		require.Equal(t, []string{"g:older", "g:first", "g:newer"}, c.collect(name, 3))
 	})
 }
+
+// The log is restored first, and the older messages that a reader had taken from it come later.
+func TestAReaderThatLagsKeepsItsOrder(t *testing.T) {
+	for _, reader := range []string{"group.fifo", "log.fifo"} {
+		t.Run(reader, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lost, sent := newCluster(t, 1, 1).withRoot(), numbered(60)
+				lost.create("log.fifo", "ChasquiRetention", "log")
+				lost.create("group.fifo", "ChasquiLog", "log.fifo")
+				for i, body := range sent {
+					request := sending("log.fifo", body)
+					request["MessageBody"] = body + strings.Repeat(" ", 40_000)
+					if lost.sqs("SendMessage", "log.fifo", request); i == 5 {
+						require.NotEmpty(t, lost.receive(reader, 1, 0))
+					}
+				}
+				store, c := lost.lose()
+				c.interrupt(store, "messages restored", int64(len(sent))+1)
+				time.Sleep(settle)
+				require.Empty(t, c.restore(store, takeOverAgain))
+				requireInOrder(t, sent, strings.Fields(strings.Join(bodiesOf(c.drain(reader)), " ")))
+			})
+		})
+	}
+}

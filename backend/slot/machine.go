@@ -95,7 +95,11 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 	case queue.KindImport:
 		signal(s.migrantsWake)
 	case queue.KindReceive, queue.KindMoveTask, queue.KindConfigure:
-		s.requestReload(command.Partition)  // of spilled messages, if few are left in memory
+		// Only consumers make a reader load its log. A restore configures a reader before it brings the reader's older
+		// messages, and the messages of the log would overtake them.
+		if command.Kind != queue.KindConfigure || command.Settings == nil || command.Settings.Log.Queue == 0 {
+			s.requestReload(command.Partition) // of spilled messages, if few are left in memory
+		}
 		if result.Code == queue.Misrouted { // this partition's parent may have to reload its segments before it can be split
 			s.requestReload(s.state.SplitParent(command))
 			signal(s.migrantsWake) // or the partition is new and unconfirmed
