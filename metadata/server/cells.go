@@ -94,6 +94,24 @@ func (s *Server) presentCells() []catalog.Cell {
 	})
 }
 
+// hostsOfRemovedCells returns the managers of removed cells, and the backend hosts of their last reports.
+func (s *Server) hostsOfRemovedCells() map[string]bool {
+	ids := map[string]bool{}
+	for _, cell := range s.allCells() {
+		if cell.State != catalog.CellRemoved {
+			continue
+		}
+		for _, m := range cell.Managers {
+			ids[m.ID] = true
+		}
+		last, _ := s.reports.of(cell.ID)
+		for _, h := range last.Topology.Hosts {
+			ids[h.ID] = true
+		}
+	}
+	return ids
+}
+
 // hasSeveralCells reports whether there is more than the first cell.
 func hasSeveralCells(cells []catalog.Cell) bool {
 	return slices.ContainsFunc(cells, func(c catalog.Cell) bool { return c.ID != catalog.FirstCell })

@@ -232,3 +232,30 @@ func TestManagersOfAnotherCellAreReported(t *testing.T) {
 		require.Empty(t, root.servers[0].cellProblems(time.Now().Add(silentAfter)))
 	})
 }
+
+func TestMachinesOfARemovedCellDoNotHoldTheLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root := newInstallation(t)
+		beatFor(newCell(t, root), registerAgain+5*time.Second)
+		leader, machine := root.servers[0], backendHost(5).ID
+		beat := func(id string, level int) {
+			leader.edge.recordHeartbeat(metadata.EdgeInfo{ID: id, Role: metadata.RoleFrontend,
+				Vitals: hoststatus.Vitals{Level: level}}, time.Now())
+		}
+		waitsFor := func() string {
+			beat("upgraded", feature.Cells+1)
+			return leader.levelNote(time.Now())
+		}
+		beat(machine, feature.Cells)
+		time.Sleep(DeadAfter)
+		require.Contains(t, waitsFor(), machine+adviceOnSilent)
+
+		for _, to := range []catalog.CellState{catalog.CellEvacuating, catalog.CellRemoved} {
+			leader.decide(t.Context(), &catalog.Command{Kind: catalog.KindChangeCell, CellChange: catalog.CellChange{
+				ID: "cell-2", From: leader.allCells()[1].State, To: to}}, "a cell is "+to.String())
+		}
+		require.NotContains(t, waitsFor(), machine)
+		beat(machine, feature.Cells)
+		require.Contains(t, waitsFor(), "stop or upgrade the machines of removed cells: "+machine)
+	})
+}

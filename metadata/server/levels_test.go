@@ -58,7 +58,7 @@ func TestTheLevelRisesWhenEveryHostHasSupportedItForTenMinutes(t *testing.T) {
 		require.Equal(t, "level 2 waits: an earlier version runs on backend-0", beat(1, 2, time.Second),
 			"the time begins anew")
 		newest = level.Range{}
-		require.Equal(t, "level 2 waits: no answer from meta-1", beat(2, 2, time.Second))
+		require.Equal(t, "level 2 waits: no answer from meta-1"+adviceOnSilent, beat(2, 2, time.Second))
 		newest = level.Range{Oldest: 1, Newest: 2}
 		beat(2, 2, 9*time.Minute)
 		require.Zero(t, leader.machine.risesTo.Load())
@@ -183,7 +183,7 @@ func TestALockedOutHostDoesNotHoldTheLevel(t *testing.T) {
 			}
 			return leader.levelNote(c.host.Clock.Now())
 		}
-		require.Equal(t, "level 2 waits: no answer from meta-2", beat())
+		require.Equal(t, "level 2 waits: no answer from meta-2"+adviceOnSilent, beat())
 		require.NoError(t, c.client().Revoke(t.Context(), "meta-2", ""))
 		require.Contains(t, beat(), "all hosts support level 2")
 	})

@@ -133,7 +133,6 @@ func (v *Versions) CompleteUpgrade() error {
 	v.Exchange(slices.DeleteFunc(v.cluster.Servers(), func(m *Member) bool { return m.NextIsOther == v.OtherIsLater() }))
 	v.Checked[ruleUpgraded]++
 	risen := func() bool { return v.level > v.earlierLevel() }
-	v.removeFormerCell(risen)
 	if err := v.Await(ruleUpgraded, upgradeTime, risen, func() string {
 		return fmt.Sprintf("all hosts have had the later version for %v, and the level is still %d",
 			upgradeTime, v.level)
@@ -141,22 +140,6 @@ func (v *Versions) CompleteUpgrade() error {
 		return err
 	}
 	return v.Pass(FrontendRestartTime)
-}
-
-// removeFormerCell has the operator remove the machines of a removed cell if the level does not rise. Their silent
-// frontends keep it from rising (docs/upgrading.md).
-func (v *Versions) removeFormerCell(risen func() bool) {
-	if v.Effective[scenario.CellRemoved] == 0 || !v.Scenario.Topology.Together {
-		return
-	}
-	v.Operator.Go("operator of the upgrade", func() {
-		v.Operator.Sleep(upgradeTime / 2)
-		for _, m := range v.cluster.Members {
-			if m.Spec.Cell == v.Scenario.Topology.Cells-1 && !risen() { // ruleUpgraded judges the outcome
-				v.cluster.Admin().Run(v.Operator, []string{"host", "remove", m.Spec.Name}, upgradeTime)
-			}
-		}
-	})
 }
 
 // FrontendRestartTime is how long a frontend that was told to stop may take until balancers use it again: its time to
