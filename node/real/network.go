@@ -26,6 +26,9 @@ type network struct {
 
 var _ node.Network = network{}
 
+// NewNetwork returns the network of this machine, for a program that needs nothing else of a host.
+func NewNetwork() node.Network { return network{names: newNames()} }
+
 // Listen starts accepting connections on address.
 func (network) Listen(address string) (net.Listener, error) {
 	if path, ok := strings.CutPrefix(address, node.LocalPrefix); ok {

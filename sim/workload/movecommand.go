@@ -73,25 +73,19 @@ func (t *thread) typeMove(command ...string) Ending {
 	if t.run.network.NeedsMover() { // other consoles may have no disk
 		command = append(command, "--contexts="+moveFolder)
 	}
-	command = append(command, "--endpoint=http://"+t.reachable(addresses))
+	at := t.random.IntN(len(addresses))
+	if silent := slices.Index(addresses, t.silent); silent >= 0 { // that machine may be off for ever
+		at = (silent + 1) % len(addresses)
+	}
+	command = append(command, "--endpoint=http://"+addresses[at])
 	if key := t.client.key; key != nil {
 		command = append(command, "--access-key="+key.ID, "--secret-key="+key.Secret)
 	}
-	return t.run.options.Mover.Run(t.env, command, 0)
-}
-
-// reachable draws an address that accepts connections, or any address if none does. A command gets only one address,
-// and waits half a minute for a machine that is off.
-func (t *thread) reachable(addresses []string) string {
-	first := t.random.IntN(len(addresses))
-	for i := range addresses {
-		address := addresses[(first+i)%len(addresses)]
-		if conn, err := t.env.Dial(address, dialTimeout); err == nil {
-			_ = conn.Close() // nothing was sent
-			return address
-		}
+	end := t.run.options.Mover.Run(t.env, command, 0)
+	if strings.Contains(end.Said, "no answer from http://"+addresses[at]) {
+		t.silent = addresses[at]
 	}
-	return addresses[first]
+	return end
 }
 
 // insistOnMove types a command until it succeeds. It returns false if the thread must end before.

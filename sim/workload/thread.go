@@ -37,6 +37,8 @@ type thread struct {
 	// attempt is the ID of the last receive, and attempted has the messages of its first request.
 	attempt   string
 	attempted []receivedMessage
+	// silent is the latest address from which a typed command got no answer.
+	silent string
 }
 
 // open are operations that have begun: one, or the entries of a batch.

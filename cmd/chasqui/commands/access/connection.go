@@ -141,7 +141,11 @@ func (c *Connection) Explain(what string, err error) error {
 		if request := (*url.Error)(nil); errors.As(err, &request) {
 			err = request.Err // the rest names parts of the SDK
 		}
-		return cli.Unavailable("%s: no answer from %s: %s", what, c.endpoint, rpc.Reason(err))
+		reason := rpc.Reason(err)
+		if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" && dial.Timeout() {
+			reason += ": name another machine with --endpoint, or wait longer with --timeout"
+		}
+		return cli.Unavailable("%s: no answer from %s: %s", what, c.endpoint, reason)
 	}
 }
 

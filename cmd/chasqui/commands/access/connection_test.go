@@ -3,17 +3,22 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
 )
 
 func TestErrorsSayWhatToDo(t *testing.T) {
@@ -43,5 +48,27 @@ func TestSourceURL(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		strict = true
+	}
+}
+
+func TestACommandSoonGivesUpAMachineThatIsOff(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{
+		10 * time.Second: 6 * time.Second, 3 * time.Second: 6 * time.Second, time.Minute: 36 * time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var waited time.Duration
+			off := func(ctx context.Context, _, _ string) (net.Conn, error) {
+				began := time.Now()
+				<-ctx.Done()
+				waited += time.Since(began)
+				return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
+			}
+			s := &Service{Endpoint: "http://off:1", Region: "any", AccessKey: AnyKey, SecretKey: AnyKey, Timeout: timeout}
+			require.NoError(t, s.Trust(&cli.Global{Machine: &cli.Machine{Dial: off}}))
+			c := s.Connect(20 * time.Second)
+			_, err := c.ListQueues(t.Context(), nil)
+			require.ErrorContains(t, c.Explain("queues", err), "name another machine with --endpoint")
+			require.Equal(t, want, waited)
+		})
 	}
 }

@@ -2,9 +2,11 @@ package access
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -25,7 +27,7 @@ type Service struct {
 	SecretKey    string        `group:"connection" help:"Secret access key. Prefer the variable: flags are visible in process lists." env:"CHASQUI_SECRET_KEY,AWS_SECRET_ACCESS_KEY"`
 	SessionToken string        `group:"connection" help:"Session token, of temporary credentials." env:"CHASQUI_SESSION_TOKEN,AWS_SESSION_TOKEN"`
 	CA           string        `name:"ca" group:"connection" help:"PEM file with additional certificates to trust for the service." env:"CHASQUI_CA,AWS_CA_BUNDLE" type:"path" placeholder:"FILE"`
-	Timeout      time.Duration `group:"connection" help:"How long to wait for each response." default:"10s"`
+	Timeout      time.Duration `group:"connection" help:"How long to wait for each response. A connection gets a fifth of it, or 2s if that is longer." default:"10s"`
 	Output       string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 
 	Transport *http.Transport          `kong:"-"` // nil before trust
@@ -120,6 +122,7 @@ func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 // Trust makes the certificates in files good enough for the service. An empty name stands for no file.
 func (s *Service) Trust(g *cli.Global, files ...string) error {
 	s.Transport = newTransport(g)
+	s.limitDials()
 	files = slices.DeleteFunc(files, func(file string) bool { return file == "" })
 	if len(files) == 0 {
 		return nil
@@ -139,6 +142,19 @@ func (s *Service) Trust(g *cli.Global, files ...string) error {
 	}
 	s.Transport.TLSClientConfig = &tls.Config{RootCAs: trusted}
 	return nil
+}
+
+// A machine that is off does not refuse connections. So an attempt to connect gets only a share of --timeout, but
+// enough time for TCP to repeat a lost packet.
+const dialShare, dialTimeoutMin = 5, 2 * time.Second
+
+func (s *Service) limitDials() {
+	dial, limit := s.Transport.DialContext, max(dialTimeoutMin, s.Timeout/dialShare)
+	s.Transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return dial(ctx, network, address)
+	}
 }
 
 // Follow makes the cluster that --data names on the command line the service, unless --endpoint names another address
