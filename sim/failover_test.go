@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/linearizability"
+	"chasqui/sim/internal/measure"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/witness"
@@ -44,4 +46,18 @@ func TestADeadLeaderIsReplacedSoon(t *testing.T) {
 			require.Less(t, total/seeds, c.waitMax)
 		})
 	}
+}
+
+// Each majority of four replicas has a host on the other side. Three replicas would have a majority that is near.
+func TestASendWaitsForTheDistanceOfAMajority(t *testing.T) {
+	s, err := scenario.ReadText(strings.NewReader("backends 4\nreplicas 4\ndistance 20ms backend-1 backend-4\n2s end"))
+	require.NoError(t, err)
+	result, err := Run(s, product(t), Options{})
+	require.NoError(t, err)
+	require.Equal(t, outcome.Pass, result.Verdict(), "%v", result.Violations)
+	var times []int64
+	for _, j := range measure.Journeys(result.History) {
+		times = append(times, j.Send.Return-j.Send.Call)
+	}
+	require.Greater(t, measure.Quantile(times, 0), 40.0)
 }

@@ -25,7 +25,8 @@ type commands struct {
 
 	Lesson  lessonCommand  `cmd:"" help:"Show what goes wrong in distributed systems, one failure at a time."`
 	Run     runCommand     `cmd:"" help:"Run a batch of seeds, each twice, and keep what fails."`
-	Replay  replayCommand  `cmd:"" help:"Run one seed or one scenario again and show its story."`
+	Replay  replayCommand  `cmd:"" help:"Run one seed or one scenario again and show its figures and its story."`
+	Compare compareCommand `cmd:"" help:"Run two scenarios, and show their figures side by side."`
 	Shrink  shrinkCommand  `cmd:"" help:"Find the smallest scenario that breaks the same rule."`
 	Build   buildCommand   `cmd:"" help:"Build the product's binary for the simulator."`
 	Bugs    bugsCommand    `cmd:"" help:"Plant known bugs in the product and show that they are found."`

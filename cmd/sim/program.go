@@ -4,14 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
-	"chasqui/node/textfile"
 	"chasqui/sim/bugs"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
@@ -98,49 +94,11 @@ func compile(path, cache string) (program *loaded, stop func(), err error) {
 // prepare finds what to run: a scenario, and the product, with a bug if there is one.
 func (c *commands) prepare(seed uint64, from, bug string) (s *scenario.Scenario, program *loaded,
 	stop func(), err error) {
-	if from == "" && seed == 0 {
-		return nil, nil, nil,
-			&exitError{exitUsage, "give a --seed (from 1 on), or a scenario: a name, a file or the folder of a failure"}
-	}
 	if s, err = loadScenario(seed, from); err != nil {
 		return nil, nil, nil, err
 	}
 	program, stop, err = c.loadWith(bug)
 	return s, program, stop, err
-}
-
-// loadScenario resolves a seed, a file, the folder of a kept failure, or a name.
-func loadScenario(seed uint64, from string) (*scenario.Scenario, error) {
-	if from == "" {
-		return scenario.Draw(seed), nil
-	}
-	switch info, err := os.Stat(from); {
-	case err == nil && info.IsDir():
-		from = filepath.Join(from, "config.json")
-	case errors.Is(err, fs.ErrNotExist) && !strings.ContainsAny(from, "./"):
-		s, err := scenario.Named(from)
-		if err != nil {
-			return nil, &exitError{exitUsage, err.Error()}
-		}
-		if seed != 0 {
-			s.Seed = seed
-		}
-		return s, nil
-	}
-	file, err := os.Open(from)
-	if err != nil {
-		return nil, &exitError{exitUsage, err.Error()}
-	}
-	defer file.Close()
-	read := scenario.Read
-	if filepath.Ext(from) == ".txt" {
-		read = scenario.ReadText
-	}
-	s, err := read(textfile.Reader(file))
-	if err != nil {
-		return nil, &exitError{exitUsage, fmt.Sprintf("%s: %v", from, err)}
-	}
-	return s, nil
 }
 
 // exitOf is the exit code of a verdict.

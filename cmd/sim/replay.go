@@ -15,11 +15,13 @@ import (
 
 type replayCommand struct {
 	From string `arg:"" optional:"" help:"A scenario: its name (see: sim explain), a file, or the folder of a kept failure."`
-	Seed uint64 `help:"The seed, if there is no file; for a scenario with a name, another than 1."`
+	Seed uint64 `help:"The seed, if there is no file; for a scenario with a name or in plain lines, another than 1."`
 	Bug  string `help:"Build the source in this folder with this bug planted (see: sim bugs --list)."`
 	Logs bool   `help:"Print what the programs log."`
 	Once bool   `help:"Do not run it a second time to compare."`
 	Keep string `help:"Folder for the story, the picture and the history, whatever the verdict." placeholder:"DIR"`
+
+	Queue string `help:"Measure only this queue."`
 
 	scenario.Organisation `embed:""`
 }
@@ -37,18 +39,28 @@ func (*replayCommand) Help() string {
 
 You can write a failure of your own. If this is in the file mine.txt, run "sim replay mine.txt --keep out":
 
-    ` + strings.ReplaceAll(strings.TrimSpace(scenario.TextExample), "\n", "\n    ")
+    ` + strings.ReplaceAll(strings.TrimSpace(scenario.TextExample), "\n", "\n    ") + `
+
+Other lines describe the cluster and its queues. docs/what-if.md has all of them, and explains the table:
+
+    backends 5
+    distance 40ms zone-3
+    queue jobs ChasquiReplication=leaderless VisibilityTimeout=30
+    send jobs rate=50`
 }
 
 // Run replays one run.
 func (c *replayCommand) Run(cli *commands) error {
-	s, program, stop, err := cli.prepare(c.Seed, c.From, c.Bug)
+	s, err := loadMeasured(c.Seed, c.From, c.Queue, &c.Organisation)
+	if err != nil {
+		return err
+	}
+	program, stop, err := cli.loadWith(c.Bug)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	c.Apply(s)
-	options := sim.Options{Stuck: stuck}
+	options := watched()
 	if c.Logs {
 		options.Log = func(at time.Duration, host string, p []byte) {
 			for _, line := range strings.SplitAfter(string(p), "\n") {
@@ -57,9 +69,6 @@ func (c *replayCommand) Run(cli *commands) error {
 				}
 			}
 		}
-	}
-	if stderrIsTerminal() {
-		options.Progress = func(at time.Duration) { fmt.Fprintf(os.Stderr, "\r%v ", at) }
 	}
 	result, err := sim.RunTwice(s, program.Program, c.Once, options)
 	if err != nil {
@@ -73,6 +82,10 @@ func (c *replayCommand) Run(cli *commands) error {
 		flags += " --bug " + c.Bug
 	}
 	replay := cli.replayOf(c.From, c.Seed, flags)
+	clearProgress()
+	if err := report.Table(os.Stdout, result, c.Queue); err != nil {
+		return err
+	}
 	if err := report.Story(os.Stdout, result, replay); err != nil {
 		return err
 	}
@@ -130,6 +143,21 @@ func quote(word string) string {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// watched returns the options of a run that shows its progress to a person.
+func watched() sim.Options {
+	options := sim.Options{Stuck: stuck}
+	if stderrIsTerminal() {
+		options.Progress = func(at time.Duration) { fmt.Fprintf(os.Stderr, "\r%-10v", at) }
+	}
+	return options
+}
+
+func clearProgress() {
+	if stderrIsTerminal() {
+		fmt.Fprintf(os.Stderr, "\r%10s\r", "")
+	}
 }
 
 // stderrIsTerminal reports whether progress would be seen by a person.

@@ -49,10 +49,11 @@ func TestAReplayKnowsWhetherItDiffersFromTheKeptRun(t *testing.T) {
 	require.True(t, differsFromKept(folder, kept.Hash+1))
 }
 
-func TestAScenarioFileMayHaveAByteOrderMark(t *testing.T) {
+func TestAScenarioFileIsReadAsEditorsSaveIt(t *testing.T) {
 	var drawn strings.Builder
 	require.NoError(t, scenario.Draw(7).Write(&drawn))
-	for name, text := range map[string]string{"a.json": drawn.String(), "a.txt": scenario.TextExample} {
+	for name, text := range map[string]string{"a.json": drawn.String(), "a.txt": scenario.TextExample,
+		"a": scenario.TextExample} {
 		read := func(text string) *scenario.Scenario {
 			file := filepath.Join(t.TempDir(), name)
 			require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
@@ -61,6 +62,7 @@ func TestAScenarioFileMayHaveAByteOrderMark(t *testing.T) {
 			return s
 		}
 		require.Equal(t, read(text), read("\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")), name)
+		require.Equal(t, read(text), read("\xff\xfe"+strings.Join(strings.Split(text, ""), "\x00")+"\x00"), "UTF-16")
 	}
 }
 
@@ -70,5 +72,18 @@ func TestCountsBelowTheirLimitsAreRefused(t *testing.T) {
 	}
 	for _, c := range []explainCommand{{Seed: new(uint64(0))}, {Seeds: new(0)}} {
 		require.ErrorContains(t, c.Run(), "must be at least")
+	}
+}
+
+func TestCompareRefusesMistakesBeforeItRuns(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "b.txt")
+	require.NoError(t, os.WriteFile(file, []byte("zones 2\n8s kill leader:slot-7"), 0o600))
+	for want, c := range map[string]compareCommand{
+		"b.txt: line 2": {A: "split-brain", B: file}, "--queue jobs-1": {A: "split-brain", B: "log", Queue: "jobs-1"},
+	} {
+		var exit *exitError
+		require.ErrorAs(t, c.Run(&commands{}), &exit)
+		require.Equal(t, exitUsage, exit.code)
+		require.Contains(t, exit.text, want)
 	}
 }

@@ -16,6 +16,9 @@
 // the first time, with the words of scenario.FaultStory. pictures.go shows these steps for the lessons,
 // says.go adds what only the pictures need, and live.go tells of a run that goes on.
 //
+// figures.go measures the times before, during and after the faults, table.go prints that, and plot.go draws it.
+// beyond.go says whether the faults are more than the product promises to survive.
+//
 // page.go turns all of it into data for the page, whose style and program are in the folder page: model.js (the data),
 // view.js (where things lie), draw.js (the frame), hosts.js and operations.js (the lanes), overview.js (the whole run
 // in small), story.js (the steps, and what plays them), panel.js (words beside the timeline), main.js (pointer and

@@ -27,9 +27,10 @@ type facts struct {
 	messages *messages
 	kept     map[int][]kept // of messages
 	breaches []breach
-	group    string // the raft group that the story is about; steps finds it if it is empty
-	clients  bool   // the story tells what clients did
-	waits    string // what the request did that the story tells because it had to wait, as in waitsFor
+	excess   *excess // nil within the promises
+	group    string  // the raft group that the story is about; steps finds it if it is empty
+	clients  bool    // the story tells what clients did
+	waits    string  // what the request did that the story tells because it had to wait, as in waitsFor
 
 	// picture is porcupine's page of one window, pictured what the window is about; empty if there is no window.
 	picture  []byte
@@ -77,6 +78,7 @@ func gather(r *outcome.Result) *facts {
 	f.messages = groupMessages(r.History)
 	f.findCopies()
 	f.findBreaches()
+	f.excess = f.findExcess()
 	f.draw()
 	return f
 }
@@ -89,6 +91,11 @@ func (f *facts) findHosts() {
 	for _, m := range f.result.Story {
 		for _, name := range m.Hosts {
 			f.host(name)
+		}
+	}
+	if t := &f.result.Scenario.Topology; t.Placed != "" {
+		for _, h := range t.Hosts() {
+			f.hosts[f.host(h.Name)].zone = h.Zone
 		}
 	}
 }

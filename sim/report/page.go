@@ -43,7 +43,11 @@ var (
 
 // timeline writes the page. All data is in it, as JSON in which <, > and & are escaped, so that no text can end the
 // element that holds it; the program puts texts into the page as texts only.
-func (f *facts) timeline(w io.Writer, replay string) error {
+func (f *facts) timeline(w io.Writer, replay, root string) error {
+	figures, err := f.figuresHTML(root)
+	if err != nil {
+		return fmt.Errorf("write timeline: %w", err)
+	}
 	data, err := json.Marshal(f.data(replay))
 	if err != nil {
 		return fmt.Errorf("write timeline: %w", err)
@@ -54,7 +58,7 @@ func (f *facts) timeline(w io.Writer, replay string) error {
 		pageOverview, pageStory, pagePanel, pageMain}, "\n")
 	_, err = strings.NewReplacer(
 		"{{TITLE}}", html.EscapeString(f.title()), "{{STYLE}}", page.Style("colours.css", "installation.css", "glossary.css")+
-			pageStyle, "{{DATA}}", string(data), "{{PROGRAM}}", program,
+			pageStyle, "{{DATA}}", string(data), "{{PROGRAM}}", program, "{{FIGURES}}", figures,
 	).WriteString(w, pageHTML)
 	if err != nil {
 		return fmt.Errorf("write timeline: %w", err)
@@ -135,6 +139,9 @@ func (f *facts) data(replay string) *data {
 		End: max(1, micros(f.end)), FaultyEnd: micros(r.Scenario.FaultyPhase), StoryCut: r.StoryCut,
 		Pictured: shorten(f.pictured, nameMax), Hosts: []row{}, Lives: []row{}, Reigns: []row{}, Holds: []row{},
 		Spans: []row{}, Notes: []row{}, Breaches: []row{}, Messages: []row{},
+	}
+	if f.excused() {
+		d.Verdict = "beyond the promises"
 	}
 	if r.Real {
 		d.Hash = "none, for the processes were real"

@@ -13,6 +13,7 @@ type span struct {
 	kind     scenario.FaultKind // empty for what the story tells of that is no fault of the scenario
 	text     string
 	says     string
+	arg      int64
 	from, to time.Duration // equal for what has no duration
 	on, and  []int         // the hosts it happened to, and the other side of a fault between hosts
 	rest     rest
@@ -82,7 +83,7 @@ func (f *facts) findSpans() {
 			if fault := f.take(planned, text, m.At); fault != nil {
 				s.kind, s.says, s.reach = fault.Kind, says[fault.Kind], reachOf(fault.Kind)
 				f.findSides(&s, fault)
-				s.stays = fault.Stays
+				s.stays, s.arg = fault.Stays, fault.Arg
 				switch {
 				case fault.Stays:
 					s.to = f.end

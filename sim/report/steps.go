@@ -118,6 +118,9 @@ func (f *facts) lastStep() step {
 		s := step{
 			at: b.at, what: "A promise is broken.", why: Promise(b.Rule), hosts: slices.Compact(named), kind: "breach",
 		}
+		if f.excused() {
+			s.what, s.why = "The faults are more than this cluster can survive.", f.excess.sentence()
+		}
 		if len(b.messages) > 0 && !f.received(b.messages[0]) {
 			s.why += " Nobody has ever received this message."
 		}

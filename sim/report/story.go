@@ -45,6 +45,9 @@ func Cost(r *outcome.Result) (sentences []string) {
 
 func (f *facts) story(replay string) string {
 	lines := []string{"# " + f.title(), f.cluster(), f.course()}
+	if f.excess != nil {
+		lines = slices.Concat(lines[:1], f.tellBeyond(), []string{f.cluster() + " " + f.course()})
+	}
 	lines = append(lines, f.tellBreach()...)
 	lines = append(lines, f.tellFaults()...)
 	lines = append(lines, f.tellBeliefs()...)
@@ -73,6 +76,11 @@ func (f *facts) title() string {
 	rules := strings.Join(all[:min(len(all), titleRulesMax)], ", ")
 	if more := len(all) - titleRulesMax; more > 0 {
 		rules += fmt.Sprintf(" and %d more", more)
+	}
+	if f.excused() && f.result.Verdict() == outcome.Liveness {
+		return seed + ": beyond the promises: the cluster has stopped, and needs an operator"
+	} else if f.excused() {
+		return seed + ": beyond the promises, where these rules do not hold: " + rules
 	}
 	switch f.result.Verdict() {
 	case outcome.Safety:
@@ -117,6 +125,9 @@ func (f *facts) cluster() string {
 	}
 	if f.foreign() {
 		text = fmt.Sprintf("The service: %s.", count(max(1, len(f.servers())), "host"))
+	}
+	if t.Replicas > 0 {
+		text += " Each slot has " + count(t.Replicas, "replica") + "."
 	}
 	if t.Cells > 1 {
 		text += fmt.Sprintf(" There are %d cells, each with that many slots.", t.Cells)
@@ -203,9 +214,11 @@ func (f *facts) tellBreach() []string {
 	if b.AtMs == 0 && len(b.operations) > 0 {
 		when = "certain from " + seconds(b.at) + " on"
 	}
-	lines = append(
-		lines, "## What broke: "+b.Rule+", "+when, Promise(b.Rule), "In this run: "+shorten(b.Text, ruleTextMax),
-	)
+	heading := "## What broke: "
+	if f.excused() {
+		heading = "## What holds only within the promises: "
+	}
+	lines = append(lines, heading+b.Rule+", "+when, Promise(b.Rule), "In this run: "+shorten(b.Text, ruleTextMax))
 	if more := len(f.breaches) - 1; more > 0 {
 		next := f.breaches[1]
 		lines[len(lines)-1] += fmt.Sprintf(" (And %s; the next is %s at %s.)", count(more, "more violation"), next.Rule,

@@ -52,7 +52,7 @@ func Write(dir string, r *outcome.Result, replay string) error {
 			_, err := io.WriteString(w, f.story(replay))
 			return err
 		}},
-		{TimelineFile, 0o644, func(w io.Writer) error { return f.timeline(w, replay) }},
+		{TimelineFile, 0o644, func(w io.Writer) error { return f.timeline(w, replay, wayBack(dir)) }},
 		{HistoryFile, 0o644, func(w io.Writer) error { return linearizability.WriteJSONL(w, r.History) }},
 		{ConfigFile, 0o644, r.Scenario.Write},
 		{ReplayFile, 0o755, func(w io.Writer) error {
@@ -65,6 +65,17 @@ func Write(dir string, r *outcome.Result, replay string) error {
 		}
 	}
 	return nil
+}
+
+// wayBack returns a link from a folder to the working directory, which is taken for the root of the repository.
+func wayBack(dir string) string {
+	here, noRoot := os.Getwd()
+	there, noFolder := filepath.Abs(dir)
+	way, noWay := filepath.Rel(there, here)
+	if errors.Join(noRoot, noFolder, noWay) != nil {
+		return ".." // the link still names the page of the manual
+	}
+	return filepath.ToSlash(way)
 }
 
 // writePicture writes porcupine's page, or removes that of an earlier report if there is none.

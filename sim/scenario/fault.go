@@ -52,7 +52,7 @@ func (f *Fault) validate(names map[string]bool) error {
 	}
 	for _, name := range append(slices.Clone(f.On), f.And...) {
 		if !names[name] && !IsPart(name) {
-			return fmt.Errorf("%s: there is no host %q", f.Kind, name)
+			return fmt.Errorf("%s: %w", f.Kind, noSuchHost(name, names))
 		}
 	}
 	for _, name := range f.On {

@@ -33,6 +33,8 @@ type Scenario struct {
 	Topology Topology      `json:"topology"`
 	Network  Network       `json:"network"`
 	Workload workload.Plan `json:"workload"`
+	// Distances replace Network.Near and Network.Far between some hosts. The last that names a pair counts.
+	Distances []Distance `json:"distances,omitempty"`
 	// FaultyPhase is when the faults end: everything is lifted then, but for what stays.
 	FaultyPhase time.Duration `json:"faulty_phase"`
 	// Recovery bounds the time after FaultyPhase within which all acknowledged messages must have drained.
@@ -117,12 +119,19 @@ func (s *Scenario) Validate() error {
 	if err := s.validateFields(); err != nil {
 		return err
 	}
+	groups := s.raftGroups()
 	for i, f := range s.Faults {
-		for _, name := range slices.Concat(f.On, f.And) {
-			if group, ok := strings.CutPrefix(name, LeaderPrefix); ok && !slices.Contains(s.raftGroups(), group) {
-				return fmt.Errorf("scenario: fault %d: this cluster never has a %s; it has leaders of: %s", i, name,
-					strings.Join(s.raftGroups(), ", "))
-			}
+		if err := f.validateLeaders(groups); err != nil {
+			return fmt.Errorf("scenario: fault %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+func (f *Fault) validateLeaders(groups []string) error {
+	for _, name := range slices.Concat(f.On, f.And) {
+		if group, ok := strings.CutPrefix(name, LeaderPrefix); ok && !slices.Contains(groups, group) {
+			return fmt.Errorf("this cluster never has a %s; it has leaders of: %s", name, strings.Join(groups, ", "))
 		}
 	}
 	return nil
@@ -192,6 +201,9 @@ func (s *Scenario) validateFields() error {
 			s.Versions, VersionPrevious, VersionNext)
 	}
 	names := s.Topology.names()
+	if err := s.validatePlaces(names); err != nil {
+		return fmt.Errorf("scenario: %w", err)
+	}
 	for name := range s.Failpoints {
 		if !names[name] {
 			return fmt.Errorf("scenario: failpoints: there is no host %q", name)
@@ -271,16 +283,29 @@ func (s *Scenario) Kinds() []FaultKind {
 
 // Read reads one written by Write. Unknown fields are errors.
 func Read(r io.Reader) (*Scenario, error) {
-	d := json.NewDecoder(r)
+	var text strings.Builder
+	d := json.NewDecoder(io.TeeReader(r, &text))
 	d.DisallowUnknownFields()
 	var s Scenario
 	if err := d.Decode(&s); err != nil {
-		return nil, fmt.Errorf("read scenario: %w", err)
+		return nil, fmt.Errorf("read scenario: line %d: %w", lineOf(text.String(), err), err)
 	}
 	if d.More() {
 		return nil, errors.New("read scenario: there is more after its end")
 	}
 	return &s, s.validateFields()
+}
+
+// lineOf returns the line of a JSON text that an error of its decoder is about.
+func lineOf(text string, err error) int {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		text = text[:min(len(text), int(syntax.Offset))]
+	} else if value, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		text = text[:min(len(text), int(value.Offset))]
+	} else if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
+		text, _, _ = strings.Cut(text, name)
+	}
+	return 1 + strings.Count(text, "\n")
 }
 
 // Write writes the scenario as JSON.

@@ -53,7 +53,7 @@ func TestAWrongLineIsNamed(t *testing.T) {
 
 // Readers copy the example, and write their own after it.
 func TestTheExampleOfTheManualCanBeRead(t *testing.T) {
-	text, err := os.ReadFile("../../docs/simulator.md")
+	text, err := os.ReadFile("../../docs/what-if.md")
 	require.NoError(t, err)
 	_, example, found := strings.Cut(string(text), "<<END\n")
 	require.True(t, found)
@@ -61,7 +61,7 @@ func TestTheExampleOfTheManualCanBeRead(t *testing.T) {
 	require.True(t, found)
 	s, err := ReadText(strings.NewReader(example))
 	require.NoError(t, err)
-	require.Len(t, s.Faults, 2)
+	require.Len(t, s.Faults, 1)
 }
 
 func TestAFaultNeedsALeaderThatTheClusterCanHave(t *testing.T) {

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -62,6 +63,10 @@ type Topology struct {
 	// Frontends and Backends count for nothing then. Spares and the hosts of further cells have all roles but metadata.
 	Together bool `json:"together,omitempty"`
 	Zones    int  `json:"zones"`
+	// Placed puts hosts into other zones than their usual ones, as in "backend-2=0 backend-3=0". Zones count from 0.
+	Placed string `json:"placed,omitempty"`
+	// Replicas is how many hosts hold each slot; 0 is the product's default.
+	Replicas int `json:"replicas,omitempty"`
 	// VIPs is how many virtual IPs an administrator gives to the balancers. With 0 they have one, by their command lines.
 	VIPs int `json:"vips,omitempty"`
 	// Zoned frontends and balancers know their zones. The balancers are all in the first one then.
@@ -147,6 +152,11 @@ func (p Host) Admin() string { return fmt.Sprintf("%s:%d", p.IP, adminPort) }
 // SlotCount returns the number of slots of all cells in the beginning.
 func (t *Topology) SlotCount() int { return t.Slots * max(1, t.Cells) }
 
+const usualReplicas, replicasMax = 3, 5
+
+// ReplicaCount returns how many hosts hold each slot.
+func (t *Topology) ReplicaCount() int { return cmp.Or(t.Replicas, usualReplicas) }
+
 // hostGroup is hosts of one role. The numbers in their names begin after from.
 type hostGroup struct {
 	role              string
@@ -189,9 +199,10 @@ func (t *Topology) Hosts() []Host {
 	var all []Host
 	for kind, group := range t.groups() {
 		for i := range group.count {
-			zone := i % t.Zones
+			name := fmt.Sprintf("%s-%d", group.role, group.from+i+1)
+			zone := t.zoneOf(name, i%t.Zones)
 			all = append(all, Host{
-				Role: group.role, Name: fmt.Sprintf("%s-%d", group.role, group.from+i+1), Zone: zone, Cell: group.cell,
+				Role: group.role, Name: name, Zone: zone, Cell: group.cell,
 				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1), Spare: i >= group.count-group.spares, Later: group.later,
 			})
 		}

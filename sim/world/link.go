@@ -42,6 +42,8 @@ type link struct {
 	clogged bool
 	slow    time.Duration // added to the latency
 	largest int           // what a packet may have in bytes, 0 for any size
+	// distance replaces Latency.Near and Latency.Far, unless it is 0.
+	distance time.Duration
 	// congestion is added to the latency too. portless says that no connection can be opened.
 	congestion time.Duration
 	portless   bool
@@ -75,6 +77,8 @@ func (l *links) latency(from, to *Host, size int) int64 {
 	switch {
 	case from == to:
 		base = c.Loopback
+	case l.at(from, to).distance > 0:
+		base = l.at(from, to).distance
 	case from.zone == to.zone:
 		base = c.Near
 	}
@@ -109,6 +113,11 @@ func (w *World) Clog(from, to *Host) {
 func (w *World) Unclog(from, to *Host) {
 	w.links.at(from, to).clogged = false
 	w.links.release(from, to)
+}
+
+// SetDistance says how long a packet takes between two hosts in each direction, whatever their zones are.
+func (w *World) SetDistance(one, other *Host, d time.Duration) {
+	w.links.at(one, other).distance, w.links.at(other, one).distance = d, d
 }
 
 // Lag adds d to the latency from one host to another.

@@ -33,7 +33,8 @@ func (c *Placement) Check() error {
 			left[m.Spec.Cell]++
 		}
 	}
-	tooFew := func(hosts int) bool { return 0 < hosts && hosts < 3 } // replicas have to wait for another one
+	replicas := c.Scenario.Topology.ReplicaCount()
+	tooFew := func(hosts int) bool { return 0 < hosts && hosts < replicas } // replicas have to wait for another one
 	if operator == nil || !c.Clients.Drained() || slices.ContainsFunc(c.Faults.Active, partlyReachable) || left[0] == 0 ||
 		slices.ContainsFunc(left, tooFew) {
 		return nil
@@ -111,7 +112,7 @@ func (c *Placement) misplaced(said string) string {
 		}
 		return len(found)
 	}
-	held := map[string]int{}
+	held, replicas := map[string]int{}, c.Scenario.Topology.ReplicaCount()
 	for _, slot := range status.Slots {
 		ids := slot.Hosts()
 		for _, id := range ids {
@@ -121,7 +122,7 @@ func (c *Placement) misplaced(said string) string {
 		for _, m := range inCell(c.Cluster.Member(ids[0]).Spec.Cell) {
 			all = append(all, m.Spec.Name)
 		}
-		if slot.Moving || len(ids) != 3 || zones(ids) < min(3, zones(all)) {
+		if slot.Moving || len(ids) != replicas || zones(ids) < min(replicas, zones(all)) {
 			return fmt.Sprintf("slot %d has replicas on %s: %s", slot.Slot, strings.Join(ids, ", "),
 				strings.Join(status.Placement, "; "))
 		}

@@ -131,7 +131,22 @@ func (c *Cluster) Build() {
 		m.Host = c.World.AddHost(spec)
 		c.Members = append(c.Members, m)
 	}
+	c.setDistances()
 	c.PublishFrontends()
+}
+
+func (c *Cluster) setDistances() {
+	for _, d := range c.Scenario.Distances {
+		on, and := c.Resolve(d.On), c.Resolve(d.And)
+		if len(and) == 0 {
+			and = c.Others(on)
+		}
+		for _, one := range on {
+			for _, other := range and {
+				c.World.SetDistance(one.Host, other.Host, d.OneWay)
+			}
+		}
+	}
 }
 
 // tapsOf combines the taps of a host. It returns nil if there are none.

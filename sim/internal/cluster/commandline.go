@@ -142,6 +142,9 @@ func catalogArgs(t *scenario.Topology) (args []string) {
 	if t.Shards > 0 {
 		args = append(args, fmt.Sprintf("--shards=%d", t.Shards))
 	}
+	if t.Replicas > 0 {
+		args = append(args, fmt.Sprintf("--replicas=%d", t.Replicas))
+	}
 	if t.PassOn {
 		args = append(args, "--pass-on")
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chasqui/linearizability"
+	"chasqui/sim/internal/measure"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 )
@@ -31,18 +32,14 @@ func (s *sample) only(queue string) *sample {
 // span is a part of a run. An operation is in the span in which it began.
 type span func(*sample) (from, to time.Duration)
 
-// started is when a cluster has elected its leaders, and has made its queues.
-const started = 6 * time.Second
+const started = measure.Started
 
 func between(from, to time.Duration) span {
 	return func(*sample) (time.Duration, time.Duration) { return from, to }
 }
 
-var (
-	always = between(0, math.MaxInt64)
-	// running is all but the start of the cluster.
-	running = between(started, math.MaxInt64)
-)
+// running is all but the start of the cluster.
+var running = between(started, math.MaxInt64)
 
 // calm is the time before the first fault that begins in a running cluster, and faulty the time of that fault.
 func calm(s *sample) (from, to time.Duration) {
@@ -85,15 +82,6 @@ func (k kinds) answered(s *sample, when span) []*linearizability.Operation {
 	})
 }
 
-// quantile returns a time in milliseconds: 0.5 is the median, and 1 the longest.
-func quantile(nanoseconds []int64, q float64) float64 {
-	if len(nanoseconds) == 0 {
-		return math.NaN()
-	}
-	slices.Sort(nanoseconds)
-	return float64(nanoseconds[int(q*float64(len(nanoseconds)-1))]) / float64(time.Millisecond)
-}
-
 // takes is how long clients wait for an operation, with all its retries.
 func takes(title string, k kinds, when span, q float64) figure {
 	return figure{title, "ms", func(s *sample) float64 {
@@ -101,7 +89,7 @@ func takes(title string, k kinds, when span, q float64) figure {
 		for _, o := range k.in(s, when) {
 			times = append(times, o.Return-o.Call)
 		}
-		return quantile(times, q)
+		return measure.Quantile(times, q)
 	}}
 }
 
@@ -138,40 +126,14 @@ func disturbed(who string, k kinds, when span) figure {
 	}}
 }
 
-// journey is what became of an acknowledged message.
-type journey struct {
-	send *linearizability.Operation
-	// ids has the id of each copy that a consumer got, and arrivals the time of each delivery.
-	ids      []string
-	arrivals []int64
-	// finished is when a consumer first tried to delete it, or 0.
-	finished int64
-}
+type journey = measure.Journey
 
 // journeys follows the messages that were sent in a span, in the order of their sends.
-func (s *sample) journeys(when span) (all []*journey) {
-	byBody, byID := map[string]*journey{}, map[string]*journey{}
-	for _, o := range sends.in(s, when) {
-		if o.Outcome == linearizability.OK {
-			byBody[o.Body] = &journey{send: o}
-			all = append(all, byBody[o.Body])
-		}
-	}
-	for _, o := range receives.in(s, always) {
-		for _, m := range o.Messages {
-			if j := byBody[m.Body]; j != nil {
-				if j.arrivals, byID[m.MessageID] = append(j.arrivals, o.Return), j; !slices.Contains(j.ids, m.MessageID) {
-					j.ids = append(j.ids, m.MessageID)
-				}
-			}
-		}
-	}
-	for _, o := range deletes.in(s, always) {
-		if j := byID[o.MessageID]; j != nil && j.finished == 0 {
-			j.finished = o.Call
-		}
-	}
-	return all
+func (s *sample) journeys(when span) []*journey {
+	from, to := when(s)
+	return slices.DeleteFunc(measure.Journeys(s.operations), func(j *journey) bool {
+		return j.Send.Call < int64(from) || j.Send.Call >= int64(to)
+	})
 }
 
 // messages counts the acknowledged messages of which something is true.
@@ -187,10 +149,10 @@ func messages(title string, when span, is func(*journey) bool) figure {
 }
 
 func acknowledged(*journey) bool     { return true }
-func lost(j *journey) bool           { return len(j.arrivals) == 0 }
-func unfinished(j *journey) bool     { return j.finished == 0 }
-func storedTwice(j *journey) bool    { return len(j.ids) > 1 }
-func deliveredAgain(j *journey) bool { return len(j.arrivals) > len(j.ids) }
+func lost(j *journey) bool           { return len(j.Arrivals) == 0 }
+func unfinished(j *journey) bool     { return j.Finished == 0 }
+func storedTwice(j *journey) bool    { return len(j.IDs) > 1 }
+func deliveredAgain(j *journey) bool { return len(j.Arrivals) > len(j.IDs) }
 
 // reaches is the time from the beginning of a send until a consumer has the message.
 func reaches(title string, when span, q float64) figure {
@@ -198,10 +160,10 @@ func reaches(title string, when span, q float64) figure {
 		var times []int64
 		for _, j := range s.journeys(when) {
 			if !lost(j) {
-				times = append(times, slices.Min(j.arrivals)-j.send.Call)
+				times = append(times, slices.Min(j.Arrivals)-j.Send.Call)
 			}
 		}
-		return quantile(times, q)
+		return measure.Quantile(times, q)
 	}}
 }
 
@@ -210,10 +172,10 @@ func overtaken(title string, when span) figure {
 	return figure{title, "%", func(s *sample) float64 {
 		all, late, first := s.journeys(when), 0, map[string]int64{}
 		for _, j := range slices.Backward(slices.DeleteFunc(slices.Clone(all), unfinished)) {
-			if at, later := first[j.send.Group]; later && at < j.finished {
+			if at, later := first[j.Send.Group]; later && at < j.Finished {
 				late++
 			} else {
-				first[j.send.Group] = j.finished
+				first[j.Send.Group] = j.Finished
 			}
 		}
 		return 100 * float64(late) / float64(len(all))
