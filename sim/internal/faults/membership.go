@@ -81,7 +81,7 @@ func (effects) HostRemoved() effect { return effect{begin: removeHost} }
 // removeHost has an operator remove a host permanently.
 func removeHost(in *Injector, a *Active) bool {
 	m := a.Hosts[0]
-	m.Removing = true
+	m.Removing = m.Removing || !in.cluster.OperatorBusy // a busy operator does not type the command
 	in.operate(m, a.Kind, cluster.RemovePatience, func() {
 		m.Presence = cluster.Removed
 		m.Host.Crash(world.CrashKill)
