@@ -81,6 +81,8 @@ type Options struct {
 	// Disturbed are the times in which faults may keep a host from knowing that another took over. A long poll that
 	// overlaps one of them may come back empty.
 	Disturbed []Span
+	// PollExcuses let long polls miss messages too. The Verdict has each poll that one of them has covered.
+	PollExcuses []PollExcuse
 	// Migrates says that partitions move between hosts. If a receive has to be repeated there, messages whose visibility
 	// timeout is nearly over are left out.
 	Migrates bool
@@ -154,6 +156,8 @@ type Verdict struct {
 	Checked map[Rule]int `json:"checked"`
 	// Undecided is how many windows porcupine gave up on. They are never taken for good ones.
 	Undecided map[Rule]int `json:"undecided"`
+	// ExcusedPolls are the empty long polls that Options.PollExcuses have covered.
+	ExcusedPolls []ExcusedPoll `json:"excused_polls,omitempty"`
 }
 
 // OK reports whether no promise was broken.

@@ -10,6 +10,20 @@ import (
 // pollNotice is how long before the end of its wait, at the latest, a long poll must notice a message, in nanoseconds.
 const pollNotice = 1 * second
 
+// PollExcuse lets the long polls of a queue that overlap a time miss messages.
+type PollExcuse struct {
+	Name, Queue string
+	Span
+}
+
+// ExcusedPoll is an empty long poll, with the name of the first excuse that covers it.
+type ExcusedPoll struct {
+	Operation int    `json:"operation"`
+	Excuse    string `json:"excuse"`
+	// Missed says that the poll would have broken the rule.
+	Missed bool `json:"missed"`
+}
+
 // checkPolls applies empty-long-poll.
 func (c *checker) checkPolls(q *queue) {
 	if q.partitions > 1 || len(q.from) > 0 || len(q.pauses) > 0 || q.limited {
@@ -25,10 +39,9 @@ func (c *checker) checkPolls(q *queue) {
 		}
 	}
 	for _, op := range q.receives {
-		if op.WaitSeconds <= 0 || len(op.Messages) > 0 || c.disturbed(op) {
+		if op.WaitSeconds <= 0 || len(op.Messages) > 0 {
 			continue
 		}
-		c.judged(EmptyLongPoll)
 		// What the service decided when it gave up is what counts; that was not before the wait ended on its clock. A poll
 		// that ended early is judged by the whole time.
 		need := op.Call
@@ -36,7 +49,11 @@ func (c *checker) checkPolls(q *queue) {
 			need = max(need, op.Call+wait-pollNotice-c.slack)
 		}
 		n, _ := slices.BinarySearchFunc(offers, need, func(a offer, need int64) int { return boolCompare(a.from <= need) })
-		if n == 0 || offers[longest[n-1]].to < op.Return {
+		misses := n > 0 && offers[longest[n-1]].to >= op.Return
+		if c.excusePoll(op, misses) || c.disturbed(op) {
+			continue
+		}
+		if c.judged(EmptyLongPoll); !misses {
 			continue
 		}
 		missed := offers[longest[n-1]]
@@ -44,6 +61,17 @@ func (c *checker) checkPolls(q *queue) {
 			"%s could be received from %s to %s at least, and the poll of %d s from %s to %s came back empty",
 			missed.message.title(), at(missed.from), at(missed.to), op.WaitSeconds, at(op.Call), at(op.Return))
 	}
+}
+
+// excusePoll reports whether an excuse covers an empty poll, and notes it if so.
+func (c *checker) excusePoll(op *Operation, missed bool) bool {
+	for _, e := range c.options.PollExcuses {
+		if e.Queue == op.Queue && e.From <= op.Return && op.Call <= e.To {
+			c.verdict.ExcusedPolls = append(c.verdict.ExcusedPolls, ExcusedPoll{op.ID, e.Name, missed})
+			return true
+		}
+	}
+	return false
 }
 
 // limitsDeliveries reports whether attributes limit the rate of deliveries, or the messages in flight of a group.

@@ -141,6 +141,10 @@ type Summary struct {
 	Undecided  int                     `json:"undecided_windows"`
 	Virtual    time.Duration           `json:"virtual_ns"`
 	RealTime   time.Duration           `json:"real_ns"`
+	// RuleSeeds counts the seeds in which each rule had something to judge.
+	RuleSeeds map[string]int             `json:"rule_seeds"`
+	Excuses   []outcome.ExcuseCount      `json:"excuses"`
+	Aimed     map[scenario.Operation]int `json:"aimed"`
 }
 
 // FaultTotal counts one kind of fault over a batch.
@@ -153,7 +157,7 @@ type FaultTotal struct {
 func (s *Summary) add(r *outcome.Result, err error) {
 	s.Seeds++
 	if s.Verdicts == nil {
-		s.Verdicts = map[outcome.Verdict]int{}
+		s.Verdicts, s.RuleSeeds, s.Aimed = map[outcome.Verdict]int{}, map[string]int{}, map[scenario.Operation]int{}
 	}
 	if err != nil {
 		s.Harness++
@@ -177,7 +181,12 @@ func (s *Summary) add(r *outcome.Result, err error) {
 			s.Rules = append(s.Rules, outcome.RuleCount{Rule: c.Rule})
 		}
 		s.Rules[i].Number += c.Number
+		s.RuleSeeds[c.Rule] += min(1, c.Number)
 	}
+	for operation, hits := range r.Aimed {
+		s.Aimed[operation] += hits
+	}
+	s.Excuses = r.CountExcuses(s.Excuses)
 	s.Ledger.Add(r.Ledger)
 	for _, c := range r.Checkers {
 		s.addChecker(c)
@@ -206,8 +215,26 @@ func (s *Summary) fault(kind scenario.FaultKind) *FaultTotal {
 	return &s.Faults[i]
 }
 
-// failures is the number of seeds that did not pass.
-func (s *Summary) failures() int { return s.Seeds - s.Verdicts[outcome.Pass] }
+// failures is the number of seeds that have failed.
+func (s *Summary) failures() int {
+	return s.Seeds - s.Verdicts[outcome.Pass] - s.Verdicts[outcome.Inconclusive]
+}
+
+// InconclusivePercent is the most of a batch's seeds that may be inconclusive.
+const InconclusivePercent = 2
+
+// TooInconclusive reports whether too many workloads could not begin. Such seeds could hide a fault of the product.
+func (s *Summary) TooInconclusive() bool {
+	return 100*s.Verdicts[outcome.Inconclusive] > InconclusivePercent*s.Seeds
+}
+
+// fedShare says that a rule should judge one seed of so many.
+const fedShare = 50
+
+// Starved returns those of some rules that have judged fewer than one seed in fifty.
+func (s *Summary) Starved(rules []string) []string {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule string) bool { return fedShare*s.RuleSeeds[rule] >= s.Seeds })
+}
 
 // At most 1 window in 200 may be undecided, in a batch with at least 1000 windows.
 const (

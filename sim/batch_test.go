@@ -58,3 +58,17 @@ func TestAHuntPassesOverWhatCannotShow(t *testing.T) {
 		require.Equal(t, c.passed, h.PassesOver(&scenario.Scenario{Faults: c.faults, Failpoints: c.failpoints}), c.name)
 	}
 }
+
+func TestABatchNamesStarvedRulesAndFailsAboveTwoPercentInconclusive(t *testing.T) {
+	var s Summary
+	s.add(&outcome.Result{Checked: []outcome.RuleCount{{Rule: "rare", Number: 500}}}, nil)
+	for range 97 {
+		s.add(&outcome.Result{Checked: []outcome.RuleCount{{Rule: "common", Number: 1}, {Rule: "idle"}}}, nil)
+	}
+	for _, too := range []bool{false, false, true} {
+		s.add(&outcome.Result{Unprepared: []outcome.Violation{{Rule: "rare"}}}, nil)
+		require.Equal(t, too, s.TooInconclusive())
+	}
+	require.Zero(t, s.failures())
+	require.Equal(t, []string{"absent", "idle", "rare"}, s.Starved([]string{"absent", "common", "idle", "rare"}))
+}

@@ -14,6 +14,9 @@ import (
 	"chasqui/sim/workload"
 )
 
+// drainTime is the Scenario.Recovery of plain queues.
+const drainTime = time.Minute
+
 // drainExtra is the additional time that clients may need to see that the queues are empty: a receive whose response
 // was lost may hide messages for its visibility timeout.
 const drainExtra = 45 * time.Second
@@ -109,10 +112,15 @@ func (r *run) drain() error {
 		return r.Clients.Drained() || r.World.Now() >= deadline && len(r.Clients.Outstanding()) == 0
 	}
 	err := r.Await(outcome.RuleDrains, deadline-r.World.Now(), arrived, missing)
+	if usual := s.FaultyPhase + drainTime; deadline > usual {
+		r.Excuse(outcome.SlowDeliveries, usual, deadline, r.World.Now() > usual && arrived())
+	}
 	if err != nil || !arrived() || r.Clients.Drained() {
 		return err
 	}
-	return r.Await(outcome.RuleDrains, drainExtra, r.Clients.Drained, missing)
+	err = r.Await(outcome.RuleDrains, drainExtra, r.Clients.Drained, missing)
+	r.Excuse(outcome.HiddenMessage, deadline, r.World.Now(), r.Clients.Drained())
+	return err
 }
 
 // finishResult completes the result once the world has stopped.
@@ -121,6 +129,11 @@ func (r *run) finishResult() {
 	trace.End()
 	res.Hash, res.Events, res.Records, res.Difference = trace.Hash(), trace.Count(), trace.Records(), trace.Difference()
 	res.VirtualTime = r.World.Now()
+	for i := range res.Excuses {
+		if e := &res.Excuses[i]; e.To == outcome.Never {
+			e.To = res.VirtualTime
+		}
+	}
 	res.Stats, res.Ledger = r.Clients.Stats(), r.Clients.Judged()
 	res.History, res.Network = r.Recorder.History(), r.Clients.Passed()
 	for _, m := range r.Cluster.Members {
@@ -135,13 +148,14 @@ func (r *run) finishResult() {
 		}
 		r.Cluster.VerifyJournals()
 	}
+	r.Checked[outcome.RuleExit] = len(r.Cluster.Servers())
 	r.Checked[outcome.RuleAnswer] = res.Stats.Requests
 	for _, e := range r.Scenario.Workload.Whole().Edges {
 		if e.Kind == workload.ScheduleEdge {
 			r.Checked[outcome.RuleSchedule]++
 		}
 	}
-	r.Result.JudgeHistory(historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.Witness.SearchStopped), r.Checked)
+	r.Result.JudgeHistory(historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.SearchStops), r.Checked)
 	r.each(harness.Workload.Judge)
 	r.Faults.CountEffects()
 	for rule, number := range r.Cluster.Witness.Checked() {
@@ -152,15 +166,12 @@ func (r *run) finishResult() {
 }
 
 // historyOptions also demands the messages of exempt queues, unless a purge or a deletion has met them. Clients do not
-// wait for these messages, so an empty long poll must prove that the queue is empty. A poll may miss messages only if
-// a host was short of memory and has said so.
-func historyOptions(s *scenario.Scenario, drained bool, searchStopped func(string) bool) linearizability.Options {
+// wait for these messages, so an empty long poll must prove that the queue is empty.
+func historyOptions(s *scenario.Scenario, drained bool,
+	searchStops map[string][]time.Duration) linearizability.Options {
 	options := s.HistoryOptions(s.ClockBound(), drained)
 	for _, q := range s.Workload.Queues {
-		if described := options.Queues[q.Name]; s.Topology.MaxMemory > 0 && searchStopped(q.Name) {
-			described.Partitions = max(2, described.Partitions) // only the rule for polls reads this
-			options.Queues[q.Name] = described
-		}
+		excusePolls(&options, s, q.Name, searchStops[q.Name])
 		holdsBack := func(k workload.Keeper) bool { return k.Queue == q.Name && (k.Flow || k.Pause > 0) }
 		if !q.Leaderless && q.RetrySeconds == 0 && !slices.ContainsFunc(s.Workload.Keepers, holdsBack) {
 			described := options.Queues[q.Name]
@@ -169,6 +180,34 @@ func historyOptions(s *scenario.Scenario, drained bool, searchStopped func(strin
 		}
 	}
 	return options
+}
+
+// lockedFor is how long the search for free groups may rest: twice the longest visibility timeout that seeds draw.
+const lockedFor = time.Minute
+
+// excusePolls names the times in which long polls of a queue may miss messages.
+func excusePolls(options *linearizability.Options, s *scenario.Scenario, queue string, searchStops []time.Duration) {
+	add := func(name outcome.ExcuseName, from, to time.Duration) {
+		options.PollExcuses = append(options.PollExcuses, linearizability.PollExcuse{Name: string(name), Queue: queue,
+			Span: linearizability.Span{From: int64(from), To: int64(to)}})
+	}
+	for _, span := range options.Disturbed {
+		add(outcome.FaultyPhase, time.Duration(span.From), time.Duration(span.To))
+	}
+	// Scenario.HistoryOptions exempts a queue by giving it a second partition, which would not be counted.
+	if q, partitions := options.Queues[queue], s.Workload.Described()[queue].Partitions; q.Partitions > partitions {
+		q.Partitions = partitions
+		if options.Queues[queue] = q; options.Migrates {
+			add(outcome.MovingPartitions, 0, outcome.Never)
+		} else {
+			add(outcome.StoredGroups, 0, outcome.Never)
+		}
+	}
+	if s.Topology.MaxMemory > 0 {
+		for _, at := range searchStops {
+			add(outcome.LockedGroups, at, at+lockedFor)
+		}
+	}
 }
 
 // countChecks notes how much each workload has judged, and adds its counts to the counts of the rules.

@@ -49,6 +49,7 @@ const (
 	exitCrash          = 4
 	exitNondeterminism = 5
 	exitHarness        = 6
+	exitInconclusive   = 7
 )
 
 // exitError ends the program with a code. Its message, if any, is printed.
@@ -66,7 +67,8 @@ func main() {
 		kong.Name("sim"),
 		kong.Description("Deterministic simulation of chasqui clusters.\n\n"+
 			"Exit codes: 0 all passed, 1 wrong use, 2 a promise was broken, 3 no recovery in time, 4 a program crashed, "+
-			"5 a seed did not repeat itself, 6 the simulator failed.\n\nStart with: sim run --for 1m"),
+			"5 a seed did not repeat itself, 6 the simulator failed, 7 too many seeds were inconclusive.\n\n"+
+			"Start with: sim run --for 1m"),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.UsageOnError(),
 	)

@@ -116,13 +116,20 @@ func (c *runCommand) batch(program *loaded) (err error) {
 			return
 		}
 		code = max(code, exitOf(result.Verdict()))
+		rules := result.Rules()
+		if result.Verdict() == outcome.Inconclusive {
+			rules = []string{result.Unprepared[0].Rule}
+		}
 		if result.Verdict() != outcome.Pass {
 			failures = append(failures, fmt.Sprintf("seed %d: %s: %s: %s",
-				seed, result.Verdict(), strings.Join(result.Rules(), ", "), c.replay(seed)))
+				seed, result.Verdict(), strings.Join(rules, ", "), c.replay(seed)))
 		}
 	})
 	if c.Output == "json" {
-		err = out.Encode(summary)
+		err = out.Encode(struct {
+			sim.Summary
+			Starved []string `json:"starved"`
+		}{summary, summary.Starved(report.RulesOfSeeds())})
 	} else {
 		err = printSummary(os.Stdout, summary)
 	}
@@ -139,6 +146,9 @@ func (c *runCommand) batch(program *loaded) (err error) {
 		return &exitError{code: code}
 	case summary.TooUndecided():
 		return &exitError{exitSafety, "porcupine gave up on more than half a percent of the windows: the batch is not judged"}
+	case summary.TooInconclusive():
+		return &exitError{exitInconclusive, fmt.Sprintf("%d of %d seeds are inconclusive, and %d %% may be",
+			summary.Verdicts[outcome.Inconclusive], summary.Seeds, sim.InconclusivePercent)}
 	}
 	return nil
 }
@@ -159,6 +169,9 @@ func (c *runCommand) show(out *json.Encoder, result *outcome.Result) error {
 	fmt.Println(result.Line(replay))
 	for _, v := range result.Violations[:min(len(result.Violations), violationsShown)] {
 		fmt.Printf("    %s: %s\n", v.Rule, v.Text)
+	}
+	for _, u := range result.Unprepared {
+		fmt.Printf("    %s is not judged: %s\n", u.Rule, u.Text)
 	}
 	if d := result.Difference; d != nil {
 		fmt.Printf("    event %d differs: first run  %v\n", d.Index, d.Earlier)
@@ -192,6 +205,8 @@ type line struct {
 	Replay       string               `json:"replay"`
 	Kept         string               `json:"kept,omitempty"`
 	DiffersEvent *uint64              `json:"differs_at_event,omitempty"`
+	Unprepared   []outcome.Violation  `json:"unprepared,omitempty"`
+	Excuses      []outcome.Excuse     `json:"excuses,omitempty"`
 }
 
 func jsonLine(r *outcome.Result, replay, kept string) line {
@@ -200,7 +215,7 @@ func jsonLine(r *outcome.Result, replay, kept string) line {
 		VirtualMs: r.VirtualTime.Milliseconds(), RealMs: r.RealTime.Milliseconds(),
 		RecoveredMs: r.RecoveredAfter.Milliseconds(), Operations: len(r.History), Events: r.Events, Injected: r.Injected,
 		Happened: r.Happened, Checked: r.Checked, Undecided: r.Undecided, Hash: fmt.Sprintf("%016x", r.Hash),
-		Replay: replay, Kept: kept,
+		Replay: replay, Kept: kept, Unprepared: r.Unprepared, Excuses: r.Excuses,
 	}
 	if r.Difference != nil {
 		l.DiffersEvent = &r.Difference.Index
@@ -211,7 +226,7 @@ func jsonLine(r *outcome.Result, replay, kept string) line {
 func printSummary(w io.Writer, s sim.Summary) error {
 	fmt.Fprintf(w, "\n%d seeds in %v: ", s.Seeds, s.RealTime.Round(time.Second))
 	for _, v := range []outcome.Verdict{outcome.Pass, outcome.Safety, outcome.Liveness, outcome.Crashed,
-		outcome.Nondeterminism} {
+		outcome.Nondeterminism, outcome.Inconclusive} {
 		fmt.Fprintf(w, "%d %s, ", s.Verdicts[v], v)
 	}
 	fmt.Fprintf(w, "%d simulator errors\n", s.Harness)
@@ -240,5 +255,18 @@ func printSummary(w io.Writer, s sim.Summary) error {
 	for _, a := range s.Ledger.Allowances {
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", a.Name, a.Covered, a.Excused, a.Manual)
 	}
+	fmt.Fprintln(table, "\nEXCUSE\tRULE\tCOVERED\tEXCUSED\tTIME\tWHY")
+	for _, e := range s.Excuses {
+		fmt.Fprintf(table, "%s\t%s\t%d\t%d\t%v\t%s\n", e.Name, e.Rule, e.Covered, e.Excused, e.Time.Round(time.Second), e.Why)
+	}
+	fmt.Fprintln(table, "\nOPERATION\tAIMED FAULTS")
+	for _, operation := range scenario.Operations() {
+		fmt.Fprintf(table, "%s\t%d\n", operation, s.Aimed[operation])
+	}
+	var starved []string
+	for _, rule := range s.Starved(report.RulesOfSeeds()) {
+		starved = append(starved, fmt.Sprintf("%s (%d)", rule, s.RuleSeeds[rule]))
+	}
+	fmt.Fprintf(table, "\nstarved rules, with the seeds that they judged: %s\n", orNothing(strings.Join(starved, ", ")))
 	return table.Flush()
 }

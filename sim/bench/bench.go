@@ -161,7 +161,7 @@ func (m *measures) seeds() error {
 		}
 		spent := now().cpu - before.cpu
 		*kind.rate = float64(summary.Seeds) / spent.Hours()
-		m.figures.SeedsFailed = summary.Seeds - summary.Verdicts[outcome.Pass]
+		m.figures.SeedsFailed = summary.Seeds - summary.Verdicts[outcome.Pass] - summary.Verdicts[outcome.Inconclusive]
 		m.progress(fmt.Sprintf("%d seeds %s each: %.0f per hour of one core, %.0f s of virtual time each, %d did not pass",
 			summary.Seeds, kind.name, *kind.rate, summary.Virtual.Seconds()/float64(summary.Seeds), m.figures.SeedsFailed))
 	}

@@ -46,6 +46,8 @@
 //
 // "Group: backlogs" marks bugs in the limits of memory, in caps, and in the references to bodies on the disk.
 //
+// "Group: moments" marks bugs that need a second occurrence, or a feature in a particular state.
+//
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions.
 //

@@ -44,6 +44,10 @@ func (b *Bug) readHeader(header string) error {
 			b.Features = strings.Split(value, ", ")
 		case "Group":
 			b.Group = value
+		case "Seeds":
+			if b.Small = value == "small"; !b.Small {
+				return fmt.Errorf("the header has the Seeds %q, want small", value)
+			}
 		case "Scenario":
 			b.Scenario = value
 		case "Rule":
@@ -56,7 +60,7 @@ func (b *Bug) readHeader(header string) error {
 			b.Compiles = strings.Split(value, ", ")
 		default:
 			return fmt.Errorf("the header has the field %q, want Group, Needs one of, Needs all of, Scenario, Rule, Also, "+
-				"Test or Compiles", key)
+				"Seeds, Test or Compiles", key)
 		}
 	}
 	switch {

@@ -26,6 +26,7 @@ const (
 	Liveness       Verdict = "liveness"       // the cluster did not recover in time
 	Crashed        Verdict = "crash"          // a program ended itself without a reason
 	Nondeterminism Verdict = "nondeterminism" // the same seed went another way
+	Inconclusive   Verdict = "inconclusive"   // no rule was broken, but faults have kept a workload from beginning
 )
 
 // Rules that are judged while a run goes on, besides those of package linearizability.
@@ -61,6 +62,12 @@ const (
 type Result struct {
 	Scenario   *scenario.Scenario
 	Violations []Violation
+	// Unprepared has the rules whose workloads could not begin, each with the reason.
+	Unprepared []Violation
+	// Excuses has each case in which a rule about liveness has demanded less.
+	Excuses []Excuse
+	// Aimed counts the aimed faults that have met a step of their operation.
+	Aimed map[scenario.Operation]int
 	// Sought are the rules that a planted mistake is known to break, the most telling one first. A report begins with
 	// them.
 	Sought []string
@@ -170,6 +177,8 @@ func (r *Result) Verdict() Verdict {
 	switch {
 	case r.Difference != nil:
 		return Nondeterminism
+	case len(r.Violations) == 0 && len(r.Unprepared) > 0:
+		return Inconclusive
 	case len(r.Violations) == 0 || r.Scenario.BeyondModel:
 		return Pass
 	}
@@ -204,6 +213,11 @@ func (r *Result) JudgeHistory(options linearizability.Options, checked map[strin
 	verdict := linearizability.Judge(r.History, options)
 	for _, rule := range linearizability.Rules() {
 		checked[string(rule)] += verdict.Checked[rule]
+	}
+	for _, poll := range verdict.ExcusedPolls {
+		op := &r.History[poll.Operation]
+		r.Excuses = append(r.Excuses,
+			Excuse{ExcuseName(poll.Excuse), time.Duration(op.Call), time.Duration(op.Return), poll.Missed})
 	}
 	for _, undecided := range verdict.Undecided {
 		r.Undecided += undecided

@@ -1,5 +1,10 @@
 package report
 
+import (
+	"maps"
+	"slices"
+)
+
 // ruleWords say in plain words what a rule demands.
 var ruleWords = map[string]string{
 	"unrecorded": "An acknowledged change of a queue must have one record in the audit trail, with the " +
@@ -128,6 +133,15 @@ var ruleWords = map[string]string{
 	"backlog-flows":     "A queue with a leader must accept and deliver bodies that do not fit into memory.",
 	"caps-hold":         "A cap must refuse sends soon after it is reached, and only until messages are deleted.",
 	"writes-bounded":    "Without faults and migrations, a host may write six times the bytes that enter its queues.",
+}
+
+// undrawnRules judge only real processes, or the example of the manual.
+var undrawnRules = []string{"old-folder-refused", "stops-in-order", "valid-refused", "queues-listed"}
+
+// RulesOfSeeds returns the rules that can judge a drawn seed, in order of names.
+func RulesOfSeeds() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(ruleWords)),
+		func(rule string) bool { return slices.Contains(undrawnRules, rule) })
 }
 
 // Promise says what a rule demands, or that it has no description.

@@ -124,7 +124,9 @@ func (f *facts) take(planned map[string][]int, text string, at time.Duration) *s
 		return nil
 	}
 	fault := &f.result.Scenario.Faults[planned[text][best]]
-	planned[text] = planned[text][best+1:]
+	if fault.Aim == nil { // otherwise it may come again
+		planned[text] = planned[text][best+1:]
+	}
 	return fault
 }
 

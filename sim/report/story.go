@@ -91,6 +91,9 @@ func (f *facts) title() string {
 		return seed + ": a program ended itself: " + rules
 	case outcome.Nondeterminism:
 		return seed + ": the same seed went another way"
+	case outcome.Inconclusive:
+		first := f.result.Unprepared[0]
+		return seed + ": inconclusive for " + first.Rule + ": " + shorten(first.Text, lineTextMax)
 	}
 	if rules != "" {
 		return seed + ": passed, because its faults are beyond the model, though rules were broken: " + rules

@@ -78,7 +78,16 @@ func (f *facts) remarks(g *figures) (lines []string) {
 	if slices.ContainsFunc(happened, func(s span) bool { return s.stays }) {
 		lines = append(lines, `Some faults never end, so "after" shows how the cluster works with them.`)
 	}
-	if missed := len(r.Scenario.Faults) - len(happened); missed > 0 && r.StoryCut == 0 && !r.Real {
+	missed := len(r.Scenario.Faults) - len(happened)
+	for _, hits := range r.Aimed { // an aimed fault happens any number of times
+		missed += hits
+	}
+	for _, fault := range r.Scenario.Faults {
+		if fault.Aim != nil {
+			missed--
+		}
+	}
+	if missed > 0 && r.StoryCut == 0 && !r.Real {
 		lines = append(lines, count(missed, "fault")+" did not happen: there was no such leader or holder then, or the "+
 			"faults had ended.")
 	}

@@ -53,7 +53,7 @@ func Draw(seed uint64) *Scenario {
 	}
 	topology := world.Stream(seed, "draw/topology")
 	return drawOn(seed, large, Topology{Balancers: 2, Frontends: 2,
-		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)})
+		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)}).sharpen(large)
 }
 
 // drawOn draws a scenario for a cluster with the balancers, frontends, backends and slots of t.
@@ -242,6 +242,10 @@ func (d *drawer) metadata() {
 	if d.Topology.Together && d.random.IntN(2) == 0 {
 		return
 	}
+	d.addMetadataReplacement()
+}
+
+func (d *drawer) addMetadataReplacement() {
 	f := Fault{Kind: MetadataReplaced, At: d.between(firstFault, d.FaultyPhase).Round(time.Millisecond),
 		On: []string{d.pick(RoleMetadata)}}
 	if d.Topology.SpareMetadata = 1; d.random.IntN(2) == 0 {

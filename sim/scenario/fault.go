@@ -22,6 +22,8 @@ type Fault struct {
 	Stays bool `json:"stays,omitempty"`
 	// Arg is a number whose meaning depends on the kind: see the kind.
 	Arg int64 `json:"arg,omitempty"`
+	// Aim, if not nil, lets the fault wait from At on for an operation of the cluster.
+	Aim *Aim `json:"aim,omitempty"`
 }
 
 // FaultKind is the name of a kind of fault; FaultKinds says what each does.
@@ -35,7 +37,9 @@ const (
 )
 
 // IsPart reports whether name describes a host by its part.
-func IsPart(name string) bool { return name == VIPHolder || strings.HasPrefix(name, LeaderPrefix) }
+func IsPart(name string) bool {
+	return name == VIPHolder || takesPart(name) || strings.HasPrefix(name, LeaderPrefix)
+}
 
 func (f *Fault) validate(names map[string]bool) error {
 	if f.Kind.row().kind == "" {
@@ -64,7 +68,7 @@ func (f *Fault) validate(names map[string]bool) error {
 			)
 		}
 	}
-	return nil
+	return f.validateAim()
 }
 
 // String tells the fault in a few words.
@@ -78,6 +82,9 @@ func (f *Fault) String() string {
 	}
 	if f.Arg != 0 {
 		text += fmt.Sprintf(" (%d)", f.Arg)
+	}
+	if f.Aim != nil {
+		text += " during " + string(f.Aim.During)
 	}
 	if f.Stays {
 		text += " for ever"

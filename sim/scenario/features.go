@@ -145,6 +145,7 @@ var features = []feature{
 	ending("catch-up", "in the end each replica must catch up without load, and then one host stops"),
 	ending("still-leaders", "in the end all disks are slow or a frontend is cut off, and no leader may move"),
 	cutPusher(),
+	relapses(),
 
 	// Memory.
 	{name: "stored-bodies", about: "nearly every body is on the disk, also in flight", chance: 0.35,

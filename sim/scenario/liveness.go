@@ -66,7 +66,8 @@ func (s *Scenario) validateLiveness() error {
 		if err := f.validate(names); err != nil {
 			return fmt.Errorf("scenario: liveness: fault %d: %w", i, err)
 		}
-		if !slices.Contains(kinds, f.Kind) || f.At > l.At || slices.ContainsFunc(slices.Concat(f.On, f.And), IsPart) {
+		if !slices.Contains(kinds, f.Kind) || f.At > l.At || f.Aim != nil ||
+			slices.ContainsFunc(slices.Concat(f.On, f.And), IsPart) {
 			return fmt.Errorf("scenario: liveness: fault %d must be one of %s, name its hosts, and begin by %v", i, kinds, l.At)
 		}
 	}
@@ -151,17 +152,18 @@ func (d *drawer) peers(h Host) []Host {
 	return slices.DeleteFunc(d.storing(), func(p Host) bool { return p.Role != h.Role || p.Cell != h.Cell })
 }
 
-// outsiders draws the hosts that are not in the core: one of each role in each cell. A host with a wild clock or with
-// hidden damage on its disk is not healthy, so it comes first.
+// ails reports whether a host gets a wild clock, or hidden damage on its disk.
+func (s *Scenario) ails(h Host) bool {
+	return s.ClockLeapsOn(h.Name) || slices.ContainsFunc(s.Faults, func(f Fault) bool {
+		return (f.Kind == BitRot || f.Kind == Misdirected) && slices.Contains(f.On, h.Name)
+	})
+}
+
+// outsiders draws the hosts that are not in the core: one of each role in each cell. A host that ails comes first.
 func (d *drawer) outsiders() (outside []Host) {
-	unhealthy := func(h Host) bool {
-		return d.ClockLeapsOn(h.Name) || slices.ContainsFunc(d.Faults, func(f Fault) bool {
-			return (f.Kind == BitRot || f.Kind == Misdirected) && slices.Contains(f.On, h.Name)
-		})
-	}
 	for _, h := range d.storing() {
 		peers := d.peers(h)
-		switch at := slices.IndexFunc(peers, unhealthy); {
+		switch at := slices.IndexFunc(peers, d.ails); {
 		case h != peers[0]:
 		case at >= 0:
 			outside = append(outside, peers[at])

@@ -69,6 +69,7 @@ var apart = []struct {
 		"releases lack it, or have known bugs in it"},
 	{"release", "episodes apply-command redrive-command rebalancing small-limits",
 		"the durations and limits of a release cannot be shrunk"},
+	{"relapses", "bit-rot misdirected-write", "any two of three hosts must be a healthy majority"},
 	{"core still-leaders", "catch-up", "a run has one ending with staying faults"},
 	{"still-leaders", "core closed-port no-new-connections", "leaders must move under such faults"},
 	{"release", "next-version", "a run has two versions, and one is the present program"},

@@ -69,7 +69,7 @@ func (s *Scenario) take(remove func(s *Scenario)) {
 		names, groups := t.names(), s.raftGroups()
 		s.dropTargets(func(name string) bool {
 			group, leads := strings.CutPrefix(name, LeaderPrefix)
-			return !names[name] && name != VIPHolder && !(leads && slices.Contains(groups, group))
+			return !names[name] && name != VIPHolder && !takesPart(name) && !(leads && slices.Contains(groups, group))
 		})
 	}
 }

@@ -84,6 +84,8 @@ type Scenario struct {
 	Liveness *Liveness `json:"liveness,omitempty"`
 	// CutPusher is a fault between a frontend and the application during this ending: Cut, SmallOnly or none.
 	CutPusher FaultKind `json:"cut_pusher,omitempty"`
+	// Relapse, if not nil, is an ending in which the same host has the same fault twice.
+	Relapse *Relapse `json:"relapse,omitempty"`
 	// Shortage, if not nil, is an ending with backlogs that do not fit into memory.
 	Shortage *Shortage `json:"shortage,omitempty"`
 	// Workloads names further workloads, which need no settings. "sim explain" lists them among the features.

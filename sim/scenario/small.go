@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"reflect"
 	"slices"
 	"time"
@@ -31,13 +32,16 @@ type size struct {
 	faultyMin, faultyMax, lastingMax time.Duration
 	faultsMin                        int
 	quietChance                      float64
+	// sharpChance is the share of the seeds with a repeated fault, and the share with aimed faults.
+	sharpChance float64
 }
 
 var (
 	large = size{faultyMin: 15 * time.Second, faultyMax: 35 * time.Second, lastingMax: 12 * time.Second, faultsMin: 1,
-		quietChance: 0.1}
+		quietChance: 0.1, sharpChance: 0.3}
 	// The faults of folders need a phase of more than 11 seconds.
-	small = size{faultyMin: 12 * time.Second, faultyMax: 14 * time.Second, lastingMax: 4 * time.Second, faultsMin: 7}
+	small = size{faultyMin: 12 * time.Second, faultyMax: 14 * time.Second, lastingMax: 4 * time.Second, faultsMin: 7,
+		sharpChance: 0.75}
 )
 
 const (
@@ -52,10 +56,12 @@ const (
 // drawSmall picks a feature, each with the same chance, and draws scenarios until one has it. It picks a second feature
 // of that scenario, and removes all that these two do not need. So a row need not say what its feature depends on.
 func drawSmall(seed uint64) *Scenario {
+	if t := turnOf(seed); t != nil {
+		return t.draw(seed)
+	}
 	rows, random := rankedFeatures(seed), world.Stream(seed, "small")
 	for tried := 0; ; tried++ {
-		s := drawOn(random.Uint64(), small, Topology{Balancers: 1 + random.IntN(3)/2, Frontends: 1 + random.IntN(2),
-			Backends: 3, Slots: 2})
+		s := drawCandidate(random)
 		if !rows[tried/candidatesMax].has(s) {
 			continue
 		}
@@ -66,8 +72,13 @@ func drawSmall(seed uint64) *Scenario {
 		}
 		workload.DrawRates(&s.Workload, random, smallRate)
 		s.Recovery = s.recoveryBound()
-		return s
+		return s.sharpen(small)
 	}
+}
+
+func drawCandidate(random *rand.Rand) *Scenario {
+	return drawOn(random.Uint64(), small, Topology{Balancers: 1 + random.IntN(3)/2, Frontends: 1 + random.IntN(2),
+		Backends: 3, Slots: 2})
 }
 
 // rankedFeatures returns the features in a random order. A new row does not change the order of the others.

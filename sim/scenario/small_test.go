@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
@@ -32,7 +33,9 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 			}
 			c.features += float64(len(s.Features())) / seeds
 			c.hosts += float64(len(slices.DeleteFunc(s.Topology.Hosts(), func(h Host) bool { return !h.Serves() }))) / seeds
-			c.faults += float64(len(s.Faults)) / seeds
+			for _, f := range s.Faults {
+				c.faults += float64(cmp.Or(f.Aim, &Aim{Times: 1}).Times) / seeds
+			}
 			c.seconds += s.FaultyPhase.Seconds() / seeds
 		}
 		t.Logf("from seed %d on: %.1f features, %.1f hosts, %.1f faults in %.0f s", first, c.features, c.hosts,

@@ -38,7 +38,6 @@ type Witness struct {
 	digests  map[place]digest
 	applied  map[string][]string // by group: the hosts that have logged a state
 	checked  map[string]int
-	locked   []string // FIFO queues whose search for free groups has stopped
 }
 
 type (
@@ -80,8 +79,6 @@ func (w *Witness) Line(host, line string) error {
 			return fmt.Errorf("%s logs a leader without a term: %s", host, line)
 		}
 		w.leads(host, fields["group"], number)
-	case "message groups wait behind locked groups":
-		w.locked = append(w.locked, fields["queue"])
 	case "state digest":
 		index, err := strconv.ParseUint(fields["index"], 10, 64)
 		if err != nil {
@@ -107,9 +104,6 @@ func (w *Witness) Line(host, line string) error {
 	}
 	return nil
 }
-
-// SearchStopped reports whether a host has said that it cannot search a FIFO queue further for free groups.
-func (w *Witness) SearchStopped(queue string) bool { return slices.Contains(w.locked, queue) }
 
 // Ended forgets what a host led whose process has ended.
 func (w *Witness) Ended(host string) {

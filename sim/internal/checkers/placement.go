@@ -9,6 +9,7 @@ import (
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/faults"
 	"chasqui/sim/internal/harness"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 )
 
@@ -35,8 +36,11 @@ func (c *Placement) Check() error {
 	}
 	replicas := c.Scenario.Topology.ReplicaCount()
 	tooFew := func(hosts int) bool { return 0 < hosts && hosts < replicas } // replicas have to wait for another one
-	if operator == nil || !c.Clients.Drained() || slices.ContainsFunc(c.Faults.Active, partlyReachable) || left[0] == 0 ||
-		slices.ContainsFunc(left, tooFew) {
+	if operator == nil || !c.Clients.Drained() {
+		return nil
+	}
+	if slices.ContainsFunc(c.Faults.Active, partlyReachable) || left[0] == 0 || slices.ContainsFunc(left, tooFew) {
+		c.Excuse(outcome.TooFewHosts, c.World.Now(), outcome.Never, false)
 		return nil
 	}
 	c.Checked[faults.RuleReplicas]++

@@ -7,6 +7,7 @@ import (
 
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
+	"chasqui/sim/outcome"
 )
 
 // ruleReady: when no fault is left, each host becomes ready within readyWithin. Clients do not notice a single host
@@ -18,12 +19,19 @@ type Ready struct{ harness.Base }
 
 // Check asks each host, unless its removal has begun or its disk may be damaged.
 func (c *Ready) Check() error {
-	if !c.Clients.Drained() || len(c.Faults.Active) > 0 || c.Cluster.Versions.OpensRelease() {
+	if !c.Clients.Drained() || c.Cluster.Versions.OpensRelease() {
 		return nil
 	}
-	hosts := slices.DeleteFunc(c.Cluster.Servers(), func(m *cluster.Member) bool {
-		return m.Off() || m.Removing || m.Harm == cluster.Damaged
-	})
+	ails := func(m *cluster.Member) bool {
+		return len(c.Faults.Active) > 0 || m.Removing || m.Harm == cluster.Damaged
+	}
+	hosts := slices.DeleteFunc(c.Cluster.Servers(), (*cluster.Member).Off)
+	if slices.ContainsFunc(hosts, ails) {
+		c.Excuse(outcome.BrokenHosts, c.World.Now(), outcome.Never, false)
+	}
+	if hosts = slices.DeleteFunc(hosts, ails); len(hosts) == 0 {
+		return nil
+	}
 	var last error
 	c.Operator.Go("ready", func() {
 		for until := c.Operator.Now() + readyWithin; len(hosts) > 0 && c.Operator.Now() < until; {

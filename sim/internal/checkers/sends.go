@@ -32,7 +32,7 @@ func (c *Sends) checkSendsRecover(history []linearizability.Operation) {
 	recovered, served, failedLate := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	sentBefore, tried, deleted := map[string]bool{}, map[string]bool{}, map[string]bool{} // by queue
 	createdAt := map[string]int64{}                                                       // by client and queue
-	late := healed + allowed/2
+	late, allServed := healed+allowed/2, healed
 	for _, m := range c.Cluster.OfRole(scenario.RoleFrontend) {
 		if m.StopRequestedAt > 0 {
 			late = max(late, m.StopRequestedAt+cluster.FrontendRestartTime)
@@ -41,7 +41,10 @@ func (c *Sends) checkSendsRecover(history []linearizability.Operation) {
 	// op.Call is the time at which an operation began, and op.Return the time at which it ended.
 	for _, op := range history {
 		if c.Scenario.Topology.QueueRateFor > 0 && op.Error == "RequestThrottled" {
-			continue // the operator may lift the limit late
+			if op.Kind == linearizability.Send && op.Call > int64(healed) {
+				c.Excuse(outcome.Throttled, time.Duration(op.Call), time.Duration(op.Return), op.Call > int64(late))
+			}
+			continue
 		}
 		if op.Kind == linearizability.Send {
 			sentBefore[op.Queue] = sentBefore[op.Queue] || op.Outcome == linearizability.OK
@@ -61,8 +64,13 @@ func (c *Sends) checkSendsRecover(history []linearizability.Operation) {
 			// message.
 			afterHeal := op.Call > int64(healed) || op.Tries > 1 && op.Return > int64(healed+lateResponseWindow)
 			recovered[op.Queue] = recovered[op.Queue] || afterHeal
-			served[op.Client] = true
+			if !served[op.Client] {
+				served[op.Client], allServed = true, max(allServed, time.Duration(op.Return))
+			}
 		}
+	}
+	for _, e := range c.Faults.SendExcuses() {
+		c.Excuse(e.Name, e.From, e.To, allServed > e.From)
 	}
 	for _, q := range c.Scenario.Workload.Queues {
 		sends := false
@@ -70,6 +78,9 @@ func (c *Sends) checkSendsRecover(history []linearizability.Operation) {
 			sends = sends || p.Queue == q.Name && createdAt[workload.ProducerName(i)+q.Name] <= int64(late)
 		}
 		if q.Exempt || deleted[q.Name] || !sends { // an exempt queue may be purged or deleted at any time
+			if sentBefore[q.Name] || tried[q.Name] {
+				c.Excuse(outcome.UnusableQueue, healed, healed+allowed, tried[q.Name] && !recovered[q.Name])
+			}
 			continue
 		}
 		c.Checked[outcome.RuleSendsAgain]++

@@ -44,6 +44,8 @@ type Cluster struct {
 	OperatorBusy bool
 	// AppliedLines counts the log lines about applied entries, which hosts write only for the checkers.
 	AppliedLines uint64
+	// SearchStops has, by FIFO queue, the times at which a host has said that it cannot search further for free groups.
+	SearchStops map[string][]time.Duration
 
 	log          func(at time.Duration, host string, p []byte)
 	token        string // with which the founders start
@@ -59,6 +61,10 @@ type Hooks struct {
 	Greeted []func(m *Member, from *world.Host, p []byte)
 	// Applied get the fields of each log line about an applied entry.
 	Applied []func(m *Member, fields map[string]string)
+	// Logged get the fields of each other log line.
+	Logged []func(m *Member, fields map[string]string)
+	// Typed are told when an operator begins a command that changes something.
+	Typed []func()
 	// Hide, if not nil, gets each log line first, and reports whether the rules must not see it.
 	Hide func(m *Member, fields map[string]string) bool
 	// Repairs is told of a host that refuses its data, and reports whether a repair follows. Otherwise the host gets an
@@ -73,7 +79,8 @@ type Tap func(from *world.Host, p []byte)
 
 // New returns a cluster without hosts.
 func New(run *kernel.Run, config Config) *Cluster {
-	c := &Cluster{Run: run, log: config.Log, Random: run.World.Stream("faults")}
+	c := &Cluster{Run: run, log: config.Log, Random: run.World.Stream("faults"),
+		SearchStops: map[string][]time.Duration{}}
 	c.Hooks.Repairs, c.Hooks.FaultSince = func(*Member) bool { return false }, func(time.Duration) bool { return false }
 	c.Hooks.Taps = append(c.Hooks.Taps, c.followCopies)
 	c.Witness = witness.New(observer{c})

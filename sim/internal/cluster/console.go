@@ -55,6 +55,11 @@ func (c *Console) RunWith(env workload.Env, arguments, keys []string, patience t
 		args = append(args, "--metadata="+RPCs(&c.cluster.Scenario.Topology, scenario.RoleMetadata))
 		args = append(args, keys...)
 	}
+	if isChange {
+		for _, typed := range c.cluster.Hooks.Typed {
+			typed()
+		}
+	}
 	if isChange && c.cluster.Scenario.Mistakes {
 		return c.interruptAndRetry(env, &what, args, patience)
 	}

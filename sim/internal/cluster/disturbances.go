@@ -37,3 +37,19 @@ func (c *Cluster) noteEnd(m *Member) {
 	}
 	c.disturbances = append(c.disturbances, d)
 }
+
+// Ailment names a problem that outlasts the faults and that the cluster cannot solve alone, or returns "".
+func (c *Cluster) Ailment() string {
+	for _, m := range c.Servers() {
+		switch {
+		case m.Presence == Removed:
+		case m.Removing:
+			return "the removal of " + m.Spec.Name + " is not finished"
+		case m.Harm == Damaged:
+			return "the disk of " + m.Spec.Name + " is damaged"
+		case c.Scenario.ClockLeapsOn(m.Spec.Name):
+			return "the clock of " + m.Spec.Name + " is wrong"
+		}
+	}
+	return ""
+}

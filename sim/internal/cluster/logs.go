@@ -47,6 +47,12 @@ func (c *Cluster) observe(m *Member, line string) {
 		}
 		return
 	}
+	for _, logged := range c.Hooks.Logged {
+		logged(m, fields)
+	}
+	if fields["msg"] == "message groups wait behind locked groups" {
+		c.SearchStops[fields["queue"]] = append(c.SearchStops[fields["queue"]], c.World.Now())
+	}
 	if fields["msg"] == "stops a replica whose state machine has failed" {
 		c.Violate(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.Spec.Name, Excerpt(line)))
 	}

@@ -75,9 +75,11 @@ func (in *Injector) Prepare() {
 
 // Schedule lets all faults of the scenario happen at their times.
 func (in *Injector) Schedule() {
+	in.takeAim()
 	for i := range in.Scenario.Faults {
-		f := &in.Scenario.Faults[i]
-		in.scheduleAt(f.At, func() { in.beginOnceFounded(f) })
+		if f := &in.Scenario.Faults[i]; f.Aim == nil {
+			in.scheduleAt(f.At, func() { in.beginOnceFounded(f) })
+		}
 	}
 }
 
@@ -101,7 +103,7 @@ func (in *Injector) scheduleAt(at time.Duration, f func()) {
 // Begin lets a fault begin now, unless the faulty phase is over.
 func (in *Injector) Begin(f *scenario.Fault) {
 	if !in.Healed {
-		in.inject(f, effectOf(f.Kind))
+		in.inject(f, effectOf(f.Kind), f.On)
 	}
 }
 
@@ -111,11 +113,11 @@ func (in *Injector) BeginLate(f scenario.Fault) {
 	if f.Kind == scenario.Pause {
 		e.lift = resume
 	}
-	in.inject(&f, e)
+	in.inject(&f, e, f.On)
 }
 
-func (in *Injector) inject(f *scenario.Fault, effect effect) {
-	a := &Active{Fault: *f, effect: effect, Hosts: in.cluster.Resolve(f.On), Others: in.cluster.Resolve(f.And)}
+func (in *Injector) inject(f *scenario.Fault, effect effect, on []string) {
+	a := &Active{Fault: *f, effect: effect, Hosts: in.cluster.Resolve(on), Others: in.cluster.Resolve(f.And)}
 	if len(a.Hosts) == 0 && !f.Kind.Everywhere() {
 		return // no host has that role now
 	}

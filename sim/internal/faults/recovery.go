@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chasqui/sim/internal/cluster"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/witness"
 	"chasqui/sim/world"
@@ -54,19 +55,32 @@ func (in *Injector) Heal() {
 // ProduceAfterHeal returns how long producers continue after the faults have ended.
 func (in *Injector) ProduceAfterHeal() time.Duration {
 	allowed := produceAfterHeal
-	if slices.ContainsFunc(in.Scenario.Faults, func(f scenario.Fault) bool { return f.Kind == scenario.StaleVIP }) {
-		allowed += staleVIPExtra
-	}
-	if in.repairer.repairsLate() {
-		allowed += repairExtra
-	}
-	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, in.staysOnMetadataHost) {
-		allowed += metadataDownExtra
-	}
-	if in.frontendsLate {
-		allowed += lastFrontendExtra
+	for _, e := range in.SendExcuses() {
+		allowed += e.To - e.From
 	}
 	return allowed
+}
+
+// SendExcuses returns the times that follow produceAfterHeal, in which sends may still fail.
+func (in *Injector) SendExcuses() (excuses []outcome.Excuse) {
+	end := in.Scenario.FaultyPhase + produceAfterHeal
+	add := func(name outcome.ExcuseName, extra time.Duration) {
+		excuses = append(excuses, outcome.Excuse{Name: name, From: end, To: end + extra})
+		end += extra
+	}
+	if slices.ContainsFunc(in.Scenario.Faults, func(f scenario.Fault) bool { return f.Kind == scenario.StaleVIP }) {
+		add(outcome.StaleAddress, staleVIPExtra)
+	}
+	if in.repairer.repairsLate() {
+		add(outcome.LateRepair, repairExtra)
+	}
+	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, in.staysOnMetadataHost) {
+		add(outcome.MetadataDown, metadataDownExtra)
+	}
+	if in.frontendsLate {
+		add(outcome.LastFrontend, lastFrontendExtra)
+	}
+	return excuses
 }
 
 // lastFrontendStops reports whether a frontend is stopping, and each other frontend is stopping too or has a fault

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chasqui/sim/internal/cluster"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 )
 
@@ -37,6 +38,7 @@ func addSlots(in *Injector, a *Active) bool {
 				}
 				if !in.upgradeFor(end) && in.Clients.Drained() && in.healthyBackends(cell) < growHostsMin {
 					in.cluster.Tell(nil, "operator", "too few backend hosts are left for more slots")
+					in.Excuse(outcome.TooFewHosts, a.At, in.World.Now(), true)
 					in.cluster.OperatorBusy = false
 					return
 				}

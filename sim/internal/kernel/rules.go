@@ -2,8 +2,10 @@ package kernel
 
 import (
 	"slices"
+	"time"
 
 	"chasqui/linearizability"
+	"chasqui/sim/outcome"
 )
 
 // Violate reports a broken rule. Once the first cluster is gone (Restored), only RuleBackup counts.
@@ -16,6 +18,28 @@ func (r *Run) Violate(rule, text string) {
 
 // ViolateAlways reports a broken rule that also holds in a restored cluster.
 func (r *Run) ViolateAlways(rule, text string) { r.Result.Violate(r.World.Now(), rule, text) }
+
+// FailPreparation reports that the workload of a rule cannot begin. cause names the fault that allows this: the run is
+// then inconclusive, and all other rules still judge it. Without a cause the rule is broken.
+func (r *Run) FailPreparation(rule, text, cause string) {
+	if cause == "" {
+		r.ViolateAlways(rule, text)
+		return
+	}
+	now, text := r.World.Now(), cause+", and "+text
+	r.Result.Tell(outcome.Moment{At: now, Kind: "operator", Text: rule + " is not judged: " + text})
+	r.Result.Unprepared = append(r.Result.Unprepared, outcome.Violation{Rule: rule, Text: text, AtMs: now.Milliseconds()})
+}
+
+// Excuse notes that a rule about liveness demands less between two times: see outcome.Excuse.
+func (r *Run) Excuse(name outcome.ExcuseName, from, to time.Duration, needed bool) {
+	r.Result.Excuses = append(r.Result.Excuses, outcome.Excuse{Name: name, From: from, To: to, Needed: needed})
+}
+
+// ExcuseNow is Excuse for a single event.
+func (r *Run) ExcuseNow(name outcome.ExcuseName, needed bool) {
+	r.Excuse(name, r.World.Now(), r.World.Now(), needed)
+}
 
 // Reported reports whether CheckResponses has seen a finding of the clients.
 func (r *Run) Reported(text string) bool { return r.reported[text] }

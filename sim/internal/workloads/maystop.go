@@ -8,6 +8,7 @@ import (
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/faults"
 	"chasqui/sim/internal/harness"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 )
 
@@ -32,8 +33,11 @@ type MayStop struct{ harness.Base }
 func (w *MayStop) CheckIdle() error {
 	// The command cannot know that two followers do not reach each other, or that the disk of one hangs now and then.
 	hidden := func(a *faults.Active) bool { return a.Kind != scenario.Power }
-	if w.Scenario.Restarts == "" || w.Cluster.LastOperator() == nil || !w.Clients.Drained() ||
-		slices.ContainsFunc(w.Faults.Active, hidden) {
+	if w.Scenario.Restarts == "" || w.Cluster.LastOperator() == nil || !w.Clients.Drained() {
+		return nil
+	}
+	if slices.ContainsFunc(w.Faults.Active, hidden) {
+		w.Excuse(outcome.HiddenFault, w.World.Now(), outcome.Never, false)
 		return nil
 	}
 	return w.Do(ruleMayStop, "restarts", 8*worksWithin, w.stopHosts, nil)

@@ -44,7 +44,9 @@ func (w *Renewal) Finale() error {
 		w.CheckResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 		w.Cluster.VerifyJournals()
 		w.Restored = true
-	case !w.backups.Signed(): // the network has not gone on
+	case !w.backups.Signed():
+		w.FailPreparation(outcome.RuleDrains, "the restored cluster has no network whose keyring could be lost",
+			"no frontend has answered during the backup")
 		return nil
 	default:
 		w.Clients.Stop() // the consumers of the restored cluster

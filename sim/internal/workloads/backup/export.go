@@ -73,6 +73,11 @@ func (w *Export) export() {
 	random := w.World.Stream("export")
 	random.Shuffle(len(stores), func(i, j int) { stores[i], stores[j] = stores[j], stores[i] })
 	if len(stores) < 3 || w.Faults.FolderSetAside() { // the only copy may be in a folder set aside
+		if w.recovered {
+			w.FailPreparation(ruleExport, "the export has not begun", "fewer than three backend hosts have their folders")
+		} else {
+			w.World.After(time.Second, w.export)
+		}
 		return
 	}
 	if e.sound && random.IntN(4) > 0 {

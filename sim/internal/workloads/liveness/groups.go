@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/sim/internal/cluster"
+	"chasqui/sim/outcome"
 	"chasqui/sim/witness"
 )
 
@@ -36,6 +37,9 @@ func (l *Liveness) AwaitReplicas() error {
 			placedAt = now
 		}
 		if err == nil {
+			if placedAt > began {
+				l.Excuse(outcome.UnplacedReplicas, began, placedAt, now > began+catchUpWithin)
+			}
 			return nil
 		}
 		if now > placedAt+catchUpWithin || now > began+cluster.PlacedTime {
@@ -51,9 +55,7 @@ func (l *Liveness) checkReplicas() (placed bool, err error) {
 	pages := map[*cluster.Member]cluster.Metrics{}
 	l.groups = map[string][]*cluster.Member{}
 	for _, m := range hosts {
-		if pages[m], err = l.Cluster.Scrape(m); m.Removing { // it counts only while a leader names it
-			continue
-		} else if err != nil {
+		if pages[m], err = l.Cluster.Scrape(m); err != nil && !m.Removing { // it counts only while a leader names it
 			return false, fmt.Errorf("%s shows no metrics: %w", m.Spec.Name, err)
 		}
 		for _, line := range pages[m]["chasqui_raft_term"].GetMetric() {
@@ -184,6 +186,7 @@ func (l *Liveness) checkLeader(group string, leader *cluster.Member, earlier []r
 	before := earlier[len(earlier)-1].host
 	// A leader may notice a hidden fault late, also just after the balancer has chosen it. A third move is flapping.
 	if leader != before && len(earlier) <= 2 && faults.hideFrom(before, l.groups[group]) {
+		l.ExcuseNow(outcome.HiddenLink, true)
 		return faults.checkLeader(leader, l.groups[group])
 	}
 	if slices.ContainsFunc(earlier, func(r reign) bool { return r.host == leader }) {
@@ -196,6 +199,7 @@ func (l *Liveness) checkLeader(group string, leader *cluster.Member, earlier []r
 	}
 	members := l.membersOf(group, leader, page)
 	if len(members) > 1 && !slices.Equal(members, l.groups[group]) { // a replica moves to another host
+		l.ExcuseNow(outcome.MovedLeader, !evens && faults.works(before))
 		return nil
 	}
 	if !evens && faults.works(before) {

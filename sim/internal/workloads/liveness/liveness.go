@@ -2,6 +2,7 @@
 package liveness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -54,7 +55,7 @@ type Liveness struct {
 
 // Finale injects the faults of the ending, and judges the cluster under them.
 func (l *Liveness) Finale() error {
-	if l.Scenario.Liveness == nil || !l.Clients.Drained() || len(l.Result.Violations) > 0 {
+	if l.Scenario.Liveness == nil && l.Scenario.Relapse == nil || !l.Clients.Drained() || len(l.Result.Violations) > 0 {
 		return nil
 	}
 	l.Faults.LiftAll()
@@ -63,16 +64,30 @@ func (l *Liveness) Finale() error {
 			return err
 		}
 	}
-	l.plan = l.Scenario.Liveness
+	l.plan = cmp.Or(l.Scenario.Liveness, &scenario.Liveness{})
 	return l.Do(outcome.RuleServes, "liveness", l.plan.At+livenessTime, l.run, func() string {
 		return fmt.Sprintf("the operator's commands have not ended within %v", livenessTime)
 	})
 }
 
 func (l *Liveness) run() {
-	if !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) || !l.holds(outcome.RuleServes, l.prepare()) {
+	if !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) {
 		return
 	}
+	if len(l.frontends()) == 0 {
+		l.FailPreparation(outcome.RuleServes, "no frontend is left for the probes", l.Cluster.Ailment())
+		return
+	}
+	if l.holds(outcome.RuleServes, l.prepare()) && l.Scenario.Liveness != nil {
+		l.leaveFaults()
+	}
+	if l.Scenario.Relapse != nil && len(l.Result.Violations) == 0 {
+		l.relapse(l.Scenario.Relapse)
+	}
+}
+
+// leaveFaults carries out the scenario's Liveness.
+func (l *Liveness) leaveFaults() {
 	backlog, err := l.prepareBacklog()
 	if err != nil {
 		l.holds(outcome.RuleServes, err)
@@ -89,24 +104,26 @@ func (l *Liveness) run() {
 			return
 		}
 	}
-	l.inWorld(func() {
-		l.Heal()
-		l.Cluster.Tell(nil, "operator", "a majority of each group is healthy, and the next faults stay")
-		for _, f := range l.plan.Staying {
-			f.For = scenario.PhaseMax
-			l.Faults.BeginLate(f)
-		}
-	})
+	l.inWorld(l.beginStaying)
 	flowed := backlog.start()
 	kept := l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.healthy))
 	if kept {
 		awaitPushes := pushed.start()
-		kept = l.judge()
+		kept = l.judge(staysFor)
 		awaitPushes()
 	}
 	kept = l.holds(outcome.RuleServes, flowed()) && kept
 	if l.inWorld(l.Heal); kept {
 		l.holds(outcome.RuleCatchesUp, l.AwaitReplicas())
+	}
+}
+
+func (l *Liveness) beginStaying() {
+	l.Heal()
+	l.Cluster.Tell(nil, "operator", "a majority of each group is healthy, and the next faults stay")
+	for _, f := range l.plan.Staying {
+		f.For = scenario.PhaseMax
+		l.Faults.BeginLate(f)
 	}
 }
 
@@ -163,7 +180,7 @@ func (l *Liveness) awaitStart(awaited func(stayingFaults, *cluster.Member) bool)
 }
 
 // judge watches frontends and leaders under the staying faults, and reports whether they have kept the rules.
-func (l *Liveness) judge() bool {
+func (l *Liveness) judge(watched time.Duration) bool {
 	began, faults := l.Operator.Now(), stayingFaults(l.plan.Staying)
 	groups := slices.Collect(maps.Values(l.groups))
 	frontends := slices.DeleteFunc(l.frontends(), func(m *cluster.Member) bool {
@@ -177,7 +194,10 @@ func (l *Liveness) judge() bool {
 	// A host with a slow disk stops slowly. Until its next start it cannot serve, and no leader can see its links.
 	l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.works))
 	allStarted := l.Operator.Now()
-	end := allStarted + servesWithin + staysFor
+	end := allStarted + servesWithin + watched
+	for range len(l.frontends()) - len(frontends) {
+		l.Excuse(outcome.CutOffFrontend, began, end, false)
+	}
 	for _, p := range probes {
 		p.end = end
 	}
@@ -191,8 +211,9 @@ func (l *Liveness) judge() bool {
 	var failures []string
 	for _, p := range probes {
 		since := began
-		if !faults.healthy(l.Cluster.Member(p.frontend)) {
+		if !faults.healthy(l.Cluster.Member(p.frontend)) && allStarted > began {
 			since = allStarted
+			l.Excuse(outcome.SlowRestart, began, since, p.verdict(began) != "" && p.verdict(since) == "")
 		}
 		if l.Checked[outcome.RuleServes]++; p.verdict(since) != "" {
 			failures = append(failures, p.verdict(since))

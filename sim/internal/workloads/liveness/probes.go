@@ -1,7 +1,6 @@
 package liveness
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/sim/internal/cluster"
+	"chasqui/sim/outcome"
 	"chasqui/sim/witness"
 	"chasqui/sim/workload"
 )
@@ -39,14 +39,11 @@ func (l *Liveness) prepare() error {
 		l.key = l.Cluster.CreateKey(l.Operator, time.Hour)
 	}
 	frontends := l.frontends()
-	if len(frontends) == 0 {
-		return errors.New("no frontend is left")
-	}
 	client := workload.NewProbe(l.Operator, "prepare", cluster.Endpoint, frontends[0].Spec.HTTP(), l.key)
 	defer client.Close()
 	slots := slices.DeleteFunc(slices.Sorted(maps.Keys(l.groups)), func(group string) bool { return !isSlot(group) })
 	l.queues = map[string]string{witness.CatalogGroup: "probe-0"}
-	for made, most := 0, queuesPerSlot*len(slots); len(slots) > 0 && made < most; {
+	for made, most := 0, queuesPerSlot*len(slots); made == 0 || len(slots) > 0 && made < most; {
 		queue := fmt.Sprint("probe-", made)
 		switch slot, err := l.makeQueue(client, queue); {
 		case err == nil:
@@ -60,6 +57,7 @@ func (l *Liveness) prepare() error {
 	}
 	if len(slots) > 0 {
 		l.Cluster.Tell(nil, "operator", "no new queue is placed in "+strings.Join(slots, ", "))
+		l.Excuse(outcome.UnusedSlot, l.Operator.Now(), outcome.Never, false)
 	}
 	return nil
 }
@@ -97,7 +95,9 @@ func (l *Liveness) startProbes(frontends []*cluster.Member, pause, end time.Dura
 					if err != nil && stayingFaults(l.plan.Staying).hitAll(l.groups[group]) {
 						// The rule needs healthy hosts. On slow disks a commit takes over a second, and a request that
 						// needs several may pass its deadline. A retry, as SDKs make it, must still succeed.
+						failed := l.Operator.Now()
 						err = l.use(client, group)
+						l.Excuse(outcome.SlowDisks, failed, l.Operator.Now(), err == nil)
 					}
 					if err != nil {
 						p.failedAt, p.failure, wait = l.Operator.Now(), err, busyPause

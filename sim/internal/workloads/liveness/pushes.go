@@ -131,6 +131,7 @@ func (p *pushes) start() (await func()) {
 			slices.ContainsFunc(groups, func(group []*cluster.Member) bool { return !faults.mustServe(m, group) })
 	})
 	if len(able) == 0 {
+		p.Excuse(outcome.NoAblePusher, p.Operator.Now(), p.Operator.Now()+resumesWithin, false)
 		return func() {}
 	}
 	heal, done := func() {}, false

@@ -35,7 +35,7 @@ func (l *loss) loseDispensable() {
 	l.Operator.Sleep(snapshotTime)
 	hosts := l.Cluster.Resolve(l.before.Slots[l.random.IntN(len(l.before.Slots))].Hosts())
 	l.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-	if !l.mayStayUnhealthy() {
+	if l.Cluster.Ailment() == "" {
 		l.weaken(hosts[0], hosts[1:])
 	}
 	l.inflict("is destroyed", l.awaitDispensable(hosts[0]), l.switchOff)

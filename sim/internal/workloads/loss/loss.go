@@ -150,8 +150,8 @@ func (l *loss) run() {
 		l.key = l.Cluster.CreateKey(l.Operator, 24*time.Hour)
 	}
 	for until := l.Operator.Now() + calmWithin; !l.isCalm(); l.Operator.Sleep(statusInterval) {
-		if l.Operator.Now() > until && l.mayStayUnhealthy() { // otherwise checkLoss bounds the time
-			l.Cluster.Tell(nil, "operator", "nothing is lost, because the cluster is not healthy: "+l.waits)
+		if cause := l.Cluster.Ailment(); l.Operator.Now() > until && cause != "" { // otherwise checkLoss bounds the time
+			l.FailPreparation(RuleLossOvercome, "the cluster is not healthy before "+l.name+": "+l.waits, cause)
 			return
 		}
 	}
@@ -180,14 +180,6 @@ func (l *loss) run() {
 		}
 	}
 	l.Cluster.Tell(nil, "operator", "the cluster is healthy again")
-}
-
-// mayStayUnhealthy reports whether the run has left a problem that the cluster cannot solve alone: a removal that an
-// operator may not have finished, a damaged disk, or a wrong clock.
-func (l *loss) mayStayUnhealthy() bool {
-	return slices.ContainsFunc(l.Cluster.Servers(), func(m *cluster.Member) bool {
-		return m.Removing || m.Harm == cluster.Damaged || l.Scenario.ClockLeapsOn(m.Spec.Name)
-	})
 }
 
 // drain demands all messages that are not lost.

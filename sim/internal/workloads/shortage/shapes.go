@@ -135,7 +135,7 @@ func (w *Shortage) lockedGroup() func() {
 	// Deduplication IDs of earlier workloads may leave no room for the search until they expire. A host must say so.
 	q.mayWait = func() bool {
 		return w.before+w.plan.Messages*searchedBytes > w.limit/2 && w.Operator.Now() < w.began+idLifetime &&
-			w.Cluster.Witness.SearchStopped(path.Base(q.url))
+			len(w.Cluster.SearchStops[path.Base(q.url)]) > 0
 	}
 	defer func() { q.mayWait = nil }()
 	isLocked := func(m *message) bool { return m.Group == "locked" }
