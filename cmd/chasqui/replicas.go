@@ -21,7 +21,7 @@ type replicaFlags struct {
 	Rejoin         bool          `help:"Start on an empty data folder after the old one was lost. End the old process first."`
 	SegmentBytes   int64         `help:"Size of one journal segment, a multiple of 4096. Below 4 MiB the largest messages may be refused." default:"67108864" type:"size"`
 	// What these two trade is disk space and start-up time against the work of writing snapshots.
-	SnapshotEntries uint64 `help:"Log entries between two snapshots." default:"65536"`
+	SnapshotEntries uint64 `help:"Log entries between two snapshots. Large states wait longer." default:"65536"`
 	TrailingBytes   int64  `help:"Bytes of log kept behind a snapshot, for replicas that were briefly unavailable." default:"33554432" type:"size"`
 	lossFlags       `embed:""`
 }

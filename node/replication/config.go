@@ -101,8 +101,7 @@ type Config struct {
 	// clients wait longer for the next leader. Default 256 MiB.
 	SnapshotBytes int64
 	// SnapshotEntries is the same bound in entries, because each entry takes some memory, and some time at a restart.
-	// It is high, so that many small entries do not make the host write a large state again and again. Default
-	// 1,048,576.
+	// A large state waits longer (Replica.logEntriesMax). Default 1,048,576.
 	SnapshotEntries uint64
 	// TrailingBytes of log are kept before a snapshot, so that a follower that was briefly down catches up from the log.
 	// Too little makes a follower need snapshot after snapshot (hashicorp/raft #86). Default 32 MiB.

@@ -74,10 +74,7 @@ func (r *Replica) snapshotDue() bool {
 		oldest := r.snapshots.OldestIndex()
 		return changed == newest && oldest < newest && !r.lowOnSpace() && r.group.PinningIndex() > oldest
 	}
-	if changed-newest >= r.cfg.SnapshotEntries {
-		return true
-	}
-	if r.group.BytesFrom(newest+1) >= r.logBytesMax() {
+	if bytes := r.group.BytesFrom(newest + 1); bytes >= r.logBytesMax() || changed-newest >= r.logEntriesMax(bytes) {
 		return true
 	}
 	return r.group.PinningIndex() > 0 || r.lowOnSpace() && r.snapshotFreesSpace() && r.snapshotFits()
@@ -102,6 +99,18 @@ func (r *Replica) stateHasShrunk() bool {
 func (r *Replica) logBytesMax() int64 {
 	size, most := r.snapshots.NewestSize(), r.cfg.SnapshotBytes
 	return max(size, min(most, max(most/4, 4*size)))
+}
+
+// A large state may wait for largeStateFactor times Config.SnapshotEntries, and for at most largeStateEntries.
+const largeStateFactor, largeStateEntries = 16, 1 << 20
+
+// logEntriesMax returns how many entries may follow the newest snapshot, if they have so many bytes. A large state
+// waits for a log of its own size. Otherwise a trickle of tiny entries would write it again and again.
+func (r *Replica) logEntriesMax(logBytes int64) uint64 {
+	if r.measured.Load() > max(logBytes, r.cfg.SnapshotBytes/16) {
+		return max(r.cfg.SnapshotEntries, min(largeStateEntries, largeStateFactor*r.cfg.SnapshotEntries))
+	}
+	return r.cfg.SnapshotEntries
 }
 
 // freeDiskSpace frees room on the disk without a new snapshot, if room is short or this log keeps the journal from
