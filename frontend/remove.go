@@ -35,7 +35,8 @@ const (
 	copiedHeader = "Chasqui-Copied"
 )
 
-// removeSearchMax is how many of a queue's oldest messages are searched for an ID.
+// removeSearchMax is how many of a queue's oldest messages are searched for an ID, besides those that were received
+// before. A queue with a retry delay has as many of these as fit into memory.
 const removeSearchMax = queue.InFlightMax
 
 // removeForVisitor removes a message by the handle of a peek. done is false if an ordinary delete will do.
@@ -103,9 +104,10 @@ func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Remov
 				}
 				return err
 			}
-			after[m.Partition] = m.Seq
+			if after[m.Partition] = m.Seq; m.Receive == 0 {
+				read++
+			}
 		}
-		read += len(page)
 	}
 	return fmt.Errorf("%w: %s is not among the oldest messages of queue %s. A message that waits on the disk can "+
 		"be removed once consumers have reached it", peek.ErrNoMessage, request.ID, record.Name)

@@ -1,6 +1,11 @@
 package budget
 
-import "sync"
+import (
+	"sync"
+	"time"
+
+	"chasqui/backend/queue"
+)
 
 // Commands that wait to be applied may take 1/arrivalParts of the limit, but at least arrivalBytesMin and at most
 // arrivalBytesMax. One queue gets about half of that.
@@ -12,6 +17,7 @@ type arrivals struct {
 	total int64
 	// queues has the bytes that were accepted while the host was busy.
 	queues map[uint64]int64
+	copies map[queue.PartitionID]reservation
 }
 
 // Arrival is a command with messages between its admission and its result. The zero value counts nothing.
@@ -56,4 +62,36 @@ func (a *arrivals) add(queue uint64, bytes int64) {
 	if a.queues[queue] += bytes; a.queues[queue] == 0 {
 		delete(a.queues, queue)
 	}
+}
+
+// ReservationTime lets a partition arrive and be measured. A migration that is refused meanwhile retries for longer.
+const ReservationTime = 5 * time.Second
+
+// reservation keeps a host from granting the same room to two migrations.
+type reservation struct {
+	Size
+	until time.Time
+}
+
+// Reserve grants a migrating partition room on the hosts of its new slot, or returns why not. A migration asks with
+// each segment, so it also ends if sends or other leaders' migrations take the room. The disks of followers that are
+// behind do not count.
+func (h *Host) Reserve(id queue.PartitionID, size Size, hosts, behind []string, now time.Time) Refusal {
+	plan, all := h.Plan(), &h.arrivals
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	var others Size
+	for other, r := range all.copies {
+		if !now.Before(r.until) {
+			delete(all.copies, other)
+		} else if other != id {
+			others = Size{others.Memory + r.Memory, others.Disk + r.Disk}
+		}
+	}
+	refusal := plan.admitCopy(size, others, hosts, behind)
+	if refusal == "" && (size.Memory > smallMemory || size.Disk > smallDisk) {
+		size.Memory = max(size.Memory, all.copies[id].Memory) // only announcements state it
+		all.copies[id] = reservation{size, now.Add(ReservationTime)}
+	}
+	return refusal
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -35,17 +36,17 @@ func TestGreedyQueuesLeaveRoomForSmallQueues(t *testing.T) {
 		for grew := true; grew; {
 			grew = false
 			for i := 2; i < len(holdings); i++ {
-				for n := 0; n < turn && h.Memory(Send, holdings[i].Queue).Fits(request); n++ {
+				for n := 0; n < turn && h.Plan().add.share(holdings[i].Queue).Fits(request); n++ {
 					holdings[i].Memory, grew = holdings[i].Memory+request, true
 					report(source, holdings)
 				}
 			}
 		}
 		h.Refresh()
-		require.True(t, h.Limits(Send), "seed %d", seed)
-		require.Less(t, h.Used(), limit+min(limit/3, Send.overdraft), "seed %d", seed)
-		require.True(t, h.Memory(Send, 1).Fits(1000), "seed %d", seed)
-		require.True(t, h.Memory(Send, 2).Fits(100_000), "seed %d", seed)
+		require.True(t, h.Load().Full(), "seed %d", seed)
+		require.Less(t, h.Used(), limit+min(limit/3, adding.overdraft), "seed %d", seed)
+		require.True(t, h.Plan().add.share(1).Fits(1000), "seed %d", seed)
+		require.True(t, h.Plan().add.share(2).Fits(100_000), "seed %d", seed)
 	}
 }
 
@@ -56,19 +57,19 @@ func TestAnAccountGainsNothingByManyQueues(t *testing.T) {
 		holdings = append(holdings, queue.Holding{Queue: 2 + i, Account: "greedy", Memory: mib})
 	}
 	report(h.NewSource(), holdings)
-	require.True(t, h.Memory(Send, 1).Fits(mib), "although it is the largest queue")
-	require.False(t, h.Memory(Send, 2).Fits(1))
+	require.True(t, h.Plan().add.share(1).Fits(mib), "although it is the largest queue")
+	require.False(t, h.Plan().add.share(2).Fits(1))
 }
 
 func TestTheOverdraftEnds(t *testing.T) {
 	for _, c := range []struct {
 		limit, held int64
 		small       bool
-	}{{16 * mib, 100 * mib, true}, {16 * mib, 16*mib + Send.overdraft, false}, {0, 1 << 40, true}} {
+	}{{16 * mib, 100 * mib, true}, {16 * mib, 16*mib + adding.overdraft, false}, {0, 1 << 40, true}} {
 		h := New(c.limit)
 		report(h.NewSource(), []queue.Holding{{Queue: 1, Memory: c.held}, {Queue: 2}})
-		require.Equal(t, c.limit == 0, h.Memory(Send, 1).Fits(1), c)
-		require.Equal(t, c.small, h.Memory(Send, 2).Fits(1), c)
+		require.Equal(t, c.limit == 0, h.Plan().add.share(1).Fits(1), c)
+		require.Equal(t, c.small, h.Plan().add.share(2).Fits(1), c)
 	}
 }
 
@@ -78,10 +79,17 @@ func TestPartitionsAndConsumerGroupsCountTogether(t *testing.T) {
 	holdings := []queue.Holding{{Queue: 2, Log: 1, Name: "reader", Memory: 47 * mib}, {Queue: 1, Log: 1, Name: "log"}}
 	report(first, holdings)
 	report(second, holdings)
-	require.False(t, h.Memory(Send, 1).Fits(1))
-	require.Equal(t, []queue.Holding{{Queue: 1, Name: "log", Memory: 94 * mib}}, h.Largest(InMemory, 3))
-	require.Equal(t, []queue.Holding{{Queue: 2, Name: "reader", Memory: 94 * mib}}, h.LargestApart(InMemory, 3))
+	require.False(t, h.Plan().add.share(1).Fits(1))
+	require.Equal(t, []queue.Holding{{Queue: 1, Name: "log", Memory: 94 * mib}}, h.Plan().table.largest(InMemory, 3))
+	require.Equal(t, []queue.Holding{{Queue: 2, Name: "reader", Memory: 94 * mib}}, h.Largest(InMemory, 3))
 	second.Close()
 	report(second, holdings)
 	require.EqualValues(t, 47*mib, h.Used())
+}
+
+func TestTheDebtOfADeletedSubscriptionEnds(t *testing.T) {
+	o, other, now := Overdraft{}, queue.PartitionID{Queue: 2}, time.Now()
+	require.True(t, o.Take(queue.PartitionID{Queue: 1}, OverdraftBytes, now))
+	require.False(t, o.Take(other, 1, now.Add(debtKeep)))
+	require.True(t, o.Take(other, 1, now.Add(debtKeep+time.Second)))
 }

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -15,26 +16,22 @@ type Resource uint8
 const (
 	InMemory Resource = iota
 	OnDisk
+	// forWindow is what a queue wants of the allowance for windows, and besideWindow is its other memory.
+	forWindow
+	besideWindow
 )
 
 // Of returns how many bytes of the resource are held.
 func (r Resource) Of(h *queue.Holding) int64 {
-	if r == OnDisk {
-		return h.Stored
+	if r == forWindow && h.Locked { // with less, two searches would take the allowance from each other forever
+		return draining.overdraft
 	}
-	return h.Memory
+	return [...]int64{InMemory: h.Memory, OnDisk: h.Stored, forWindow: h.Window, besideWindow: h.Memory - h.Window}[r]
 }
 
-// table has what each queue of a host held at one moment.
-type table struct {
-	used int64
-	// holders are by the id of a queue. The consumer groups of a log have the holder of the log, because only sends to
-	// the log make them grow.
-	holders   map[uint64]*holder
-	divisions map[pool]division
-	// apart has a holder for each consumer group too. It is nil until it is needed.
-	apart *table
-}
+// table has what each queue of a host held at one moment, by its id. The consumer groups of a log have the holder of
+// the log, because only sends to the log make them grow.
+type table map[uint64]*holder
 
 // holder is the sum over the partitions of a queue.
 type holder struct {
@@ -42,60 +39,34 @@ type holder struct {
 	partitions int64
 }
 
-// pool is an amount to divide.
-type pool struct {
-	resource Resource
-	bytes    int64
-}
-
-// division has the share of an account, and for each account that holds anything the share of one of its queues.
-type division struct {
-	account int64
-	queues  map[string]int64
-}
-
-func newTable(sources map[*Source]struct{}) *table {
-	t := &table{holders: map[uint64]*holder{}, divisions: map[pool]division{}}
-	for s := range sources {
-		t.used += s.used
-		for i := range s.holdings {
-			t.add(&s.holdings[i])
-		}
-	}
-	return t
-}
-
-// newTableApart returns a table in which consumer groups do not count for their logs.
-func newTableApart(sources map[*Source]struct{}) *table {
-	t := newTable(nil)
-	for s := range sources {
-		for _, p := range s.holdings {
-			p.Log = 0
-			t.add(&p)
-		}
+func newTable(holdings iter.Seq[*queue.Holding]) table {
+	t := table{}
+	for p := range holdings {
+		t.add(p)
 	}
 	return t
 }
 
 // add counts a partition. The result does not depend on the order, although some partitions may not know their names.
-func (t *table) add(p *queue.Holding) {
+func (t table) add(p *queue.Holding) {
 	id := cmp.Or(p.Log, p.Queue)
-	h := t.holders[id]
+	h := t[id]
 	if h == nil {
 		h = &holder{Holding: queue.Holding{Queue: id}}
-		t.holders[id] = h
+		t[id] = h
 	}
 	if p.Queue == id {
 		h.Account, h.Name, h.Deleted = max(h.Account, p.Account), max(h.Name, p.Name), h.Deleted || p.Deleted
 	} else {
-		t.holders[p.Queue] = h
+		t[p.Queue] = h
 	}
-	h.Memory, h.Stored, h.partitions = h.Memory+p.Memory, h.Stored+p.Stored, h.partitions+1
+	h.Memory, h.Stored, h.Window = h.Memory+p.Memory, h.Stored+p.Stored, h.Window+p.Window
+	h.Locked, h.partitions = h.Locked || p.Locked, h.partitions+1
 }
 
 // holding returns the queues that hold some of a resource, in any order.
-func (t *table) holding(r Resource) (found []queue.Holding) {
-	for id, h := range t.holders {
+func (t table) holding(r Resource) (found []queue.Holding) {
+	for id, h := range t {
 		if id == h.Queue && r.Of(&h.Holding) > 0 {
 			found = append(found, h.Holding)
 		}
@@ -103,7 +74,7 @@ func (t *table) holding(r Resource) (found []queue.Holding) {
 	return found
 }
 
-func (t *table) largest(r Resource, n int) []queue.Holding {
+func (t table) largest(r Resource, n int) []queue.Holding {
 	found := t.holding(r)
 	slices.SortFunc(found, func(a, b queue.Holding) int {
 		return cmp.Or(cmp.Compare(r.Of(&b), r.Of(&a)), cmp.Compare(a.Queue, b.Queue))
@@ -111,16 +82,23 @@ func (t *table) largest(r Resource, n int) []queue.Holding {
 	return found[:min(n, len(found))]
 }
 
-// share returns a queue's share of so many bytes. A queue that is newer than the table counts as a new account.
-func (t *table) share(r Resource, queueID uint64, bytes int64) Share {
-	d, known := t.divisions[pool{r, bytes}]
-	if !known {
-		d = t.divide(r, bytes)
-		t.divisions[pool{r, bytes}] = d
+// division has the share of an account, and for each account that holds anything the share of one of its queues. A nil
+// division limits nothing.
+type division struct {
+	table    table
+	resource Resource
+	account  int64
+	queues   map[string]int64
+}
+
+// share returns a queue's share. A queue that is newer than the table counts as a new account.
+func (d *division) share(queueID uint64) Share {
+	if d == nil {
+		return Share{Most: Unlimited}
 	}
-	share := Share{Most: d.account, Partitions: 1}
-	if h := t.holders[queueID]; h != nil {
-		share.Held, share.Partitions = r.Of(&h.Holding), h.partitions
+	share := Share{Most: d.account}
+	if h := d.table[queueID]; h != nil {
+		share.Held = d.resource.Of(&h.Holding)
 		if most, holds := d.queues[h.Account]; holds {
 			share.Most = most
 		}
@@ -128,17 +106,37 @@ func (t *table) share(r Resource, queueID uint64, bytes int64) Share {
 	return share
 }
 
-func (t *table) divide(r Resource, bytes int64) division {
+// perPartition returns how much each partition of a queue may hold.
+func (d *division) perPartition(queueID uint64) int64 {
+	most := d.share(queueID).Most
+	if d != nil && d.table[queueID] != nil {
+		most /= d.table[queueID].partitions
+	}
+	return most
+}
+
+func (t table) divide(r Resource, bytes int64) *division {
 	queues, sums := map[string][]int64{}, map[string]int64{}
 	for _, h := range t.holding(r) {
 		queues[h.Account] = append(queues[h.Account], r.Of(&h))
 		sums[h.Account] += r.Of(&h)
 	}
-	d := division{account: fairShare(slices.Collect(maps.Values(sums)), bytes), queues: map[string]int64{}}
+	d := &division{t, r, fairShare(slices.Collect(maps.Values(sums)), bytes), map[string]int64{}}
 	for account, sizes := range queues {
 		d.queues[account] = fairShare(sizes, d.account)
 	}
 	return d
+}
+
+// grantWindows cuts each queue's Window down to its share, and returns their sum.
+func (t table) grantWindows(shares *division) (granted int64) {
+	for id, h := range t {
+		if id == h.Queue {
+			h.Window = min(h.Window, shares.share(id).Most)
+			granted += h.Window
+		}
+	}
+	return granted
 }
 
 // fairShare returns the max-min fair share of so many bytes: small holders keep what they have, and the others divide

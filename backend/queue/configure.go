@@ -124,7 +124,7 @@ func (p *partition) purge() {
 		fresh.dedup = p.dedup
 	}
 	fresh.expiryStats, fresh.countsAllExpiries, fresh.sourceIDs = p.expiryStats, p.countsAllExpiries, p.sourceIDs
-	fresh.outcomes, fresh.countsOutcomes = p.outcomes, p.countsOutcomes
+	fresh.outcomes, fresh.level = p.outcomes, p.level
 	fresh.schedules = p.schedules
 	for _, s := range p.schedules {
 		m := p.mustGet(s.seq)

@@ -33,7 +33,7 @@ func (m *State) SetLevel(level int) {
 
 // advance brings a partition to the time and the level of its slot.
 func (m *State) advance(p *partition) {
-	p.countsOutcomes = m.Level >= feature.Balances
+	p.level = m.Level
 	p.setLevel(m.Level)
 	p.advance(m.nowMs)
 }

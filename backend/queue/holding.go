@@ -9,6 +9,9 @@ type Holding struct {
 	Deleted bool
 	// Memory is the partition's part of Totals.Memory, and Stored about how many bytes its messages take on the disk.
 	Memory, Stored int64
+	// Window is the part of Memory that State.WindowMemory returns. Locked says that it has no free group.
+	Window int64
+	Locked bool
 }
 
 // AppendHoldings appends the holdings of all partitions, in any order. A log counts for its own queue.
@@ -26,9 +29,13 @@ func (m *State) AppendHoldings(all []Holding) []Holding {
 			stored += l.recordBytes
 		}
 		totals.add(totals.Segments, segmentCost, 0)
+		window, locked := p.windowMemory(m.Level), 0
+		if window > 0 {
+			locked, _ = m.LockedWindow(p.id)
+		}
 		all = append(all, Holding{
 			Queue: p.id.Queue, Log: p.settings.Log.Queue, Account: p.settings.Account, Name: p.settings.Name,
-			Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored,
+			Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored, Window: window, Locked: locked > 0,
 		})
 	}
 	return all
@@ -46,6 +53,17 @@ func (m *State) ResidentMemory(id PartitionID) int64 {
 		bytes -= messageCost.memory + int64(p.mustGet(s.seq).content.size())
 	}
 	return bytes
+}
+
+// WindowMemory returns the memory of the headers among which a FIFO partition searches for a free group. It is 0 for
+// other partitions, and if the headers cannot be apart from their bodies.
+func (m *State) WindowMemory(id PartitionID) int64 { return m.partition(id).windowMemory(m.Level) }
+
+func (p *partition) windowMemory(level int) int64 {
+	if p == nil || !p.settings.FIFO || !p.evicts(level) {
+		return 0
+	}
+	return int64(p.failed()) * HeaderBytes
 }
 
 // ResidentMessages returns the number of resident messages in a partition that exists.

@@ -23,6 +23,8 @@ type Import struct {
 	Data        []byte
 	// Memory is how many bytes the rest will take, if an announcement knows it. It needs feature.Shortages.
 	Memory int64
+	// Disk is how many bytes of segments have yet to come, while the partition serves. It needs feature.DiskShares.
+	Disk int64
 }
 
 // PartsMax bounds the parts of one migration.

@@ -1,6 +1,9 @@
 package queue
 
-import "chasqui/node/msgpack"
+import (
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
+)
 
 // Outcomes count the messages that enter or leave a partition in ways that Counters and Stats.Missed leave out. They
 // are replicated, and begin with feature.Balances.
@@ -43,7 +46,7 @@ func (o *Outcomes) write(out *chunkWriter) {
 
 // countOutcome adds messages to a field of p.outcomes.
 func (p *partition) countOutcome(field *uint64, messages int) {
-	if p.countsOutcomes {
+	if p.level >= feature.Balances {
 		*field += uint64(messages)
 	}
 }

@@ -100,8 +100,8 @@ type partition struct {
 	deadLetters uint64
 	// countsAllExpiries says that the slot has feature.AllExpiries. Each command sets it first (State.advance).
 	countsAllExpiries bool
-	// countsOutcomes says the same of feature.Balances.
-	countsOutcomes bool
+	// level is the level of the slot, and is set in the same way.
+	level int
 	// remembersSettings is the same for feature.SpilledSettings.
 	remembersSettings bool
 }

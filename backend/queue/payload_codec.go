@@ -139,7 +139,7 @@ func (s *Migrate) Fields(f *msgpack.Fields) {
 
 // Fields are migration, the segment's queue, partition, number and sum, part, parts, sum, data.
 func (b *Import) Fields(f *msgpack.Fields) {
-	later := f.Begin(9, b.Memory != 0)
+	later := f.Begin(9, b.Memory != 0, b.Disk != 0)
 	f.Uint64(&b.Migration)
 	b.Segment.ID.Partition.fields(f)
 	f.Uint64(&b.Segment.ID.Number)
@@ -149,6 +149,9 @@ func (b *Import) Fields(f *msgpack.Fields) {
 	f.Uint64(&b.Sum)
 	if f.Shared(&b.Data, recordBytesMax); later > 0 {
 		f.Int64(&b.Memory)
+	}
+	if later > 1 {
+		f.Int64(&b.Disk)
 	}
 }
 

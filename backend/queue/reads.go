@@ -21,7 +21,7 @@ func (m *State) Receivable(id PartitionID, nowMs int64) bool {
 	}
 	later := p.lookAhead(max(nowMs, m.nowMs))
 	switch {
-	case later.inFlight >= InFlightMax || p.deliveryAllowance(later.nowMs) == 0:
+	case later.inFlight >= p.inFlightMax(m.Level) || p.deliveryAllowance(later.nowMs) == 0:
 		return false
 	case p.canRefill():
 		return true
@@ -30,6 +30,13 @@ func (m *State) Receivable(id PartitionID, nowMs int64) bool {
 	default:
 		return later.receivable() > 0
 	}
+}
+
+// AtInFlightLimit reports whether a partition has as many messages in flight at nowMs as it may have.
+func (m *State) AtInFlightLimit(id PartitionID, nowMs int64) bool {
+	p := m.partition(id)
+	return p != nil && p.fairness.inFlight >= p.inFlightMax(m.Level) &&
+		p.lookAhead(max(nowMs, m.nowMs)).inFlight >= p.inFlightMax(m.Level)
 }
 
 // NextEvent returns the first time after nowMs at which a message may become receivable without a command, or false

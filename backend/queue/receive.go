@@ -22,7 +22,7 @@ func (p *partition) receive(r *Receive) *Result {
 	if p.settings.FIFO {
 		return p.receiveFIFO(r)
 	}
-	if p.fairness.inFlight >= InFlightMax { // fairness counts all messages in flight, also those of no tenant
+	if p.fairness.inFlight >= p.inFlightMax(p.level) { // fairness also counts the messages of no tenant
 		return &Result{Code: OverLimit}
 	}
 	filter := r.Filter()
@@ -44,10 +44,10 @@ func (p *partition) receiveFIFO(r *Receive) *Result {
 	return result
 }
 
-// receiveLimit returns how many messages a receive may deliver: as many as it asks for, unless InFlightMax or the
+// receiveLimit returns how many messages a receive may deliver: as many as it asks for, unless inFlightMax or the
 // queue's settings allow fewer.
 func (p *partition) receiveLimit(r *Receive) int {
-	return max(0, min(r.Max, InFlightMax-p.fairness.inFlight, p.deliveryAllowance(p.advancedMs)))
+	return max(0, min(r.Max, p.inFlightMax(p.level)-p.fairness.inFlight, p.deliveryAllowance(p.advancedMs)))
 }
 
 // takeStandard selects up to limit visible messages of a standard queue that the filter accepts, in queue order.

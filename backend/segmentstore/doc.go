@@ -16,5 +16,5 @@
 // when it was read and its sum is right.
 //
 // Obsolete segments stay until Sweep. It removes files without a live segment, and compacts files with few of them by
-// copying these to the newest file.
+// copying these to the newest file. Repack does the same for fuller files.
 package segmentstore

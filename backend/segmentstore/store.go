@@ -442,13 +442,7 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		}
 	}
 	for _, number := range sparse {
-		if err := s.add(s.rest(number)); err != nil {
-			return err
-		}
-		if len(s.in(number)) > 0 {
-			continue // some cannot be read
-		}
-		if err := s.remove(number); err != nil {
+		if _, err := s.compact(number); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
@@ -148,7 +149,7 @@ func TestAFewOldMessagesDoNotKeepTheirSegments(t *testing.T) {
 		w.delete(1, slices.DeleteFunc(w.hold(1, 30*time.Second), func(m queue.Message) bool { return m.Seq%10 == 0 }))
 		time.Sleep(30 * time.Second)
 		w.server.CheckMemory()
-		require.Less(t, w.server.budget.Disk(1, 0).Held, int64(4<<20))
+		require.Less(t, w.server.budget.Largest(budget.OnDisk, 1)[0].Stored, int64(4<<20))
 		require.Equal(t, 100, w.drain(1))
 	})
 }

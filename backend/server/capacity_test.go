@@ -194,7 +194,7 @@ func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
 	})
 }
 
-// A queue returns its credit when the fetched messages are on the disk. So all queues fetch, and memory stays bounded.
+// A queue ends its turn when the fetched messages are on the disk. So all queues fetch, and memory stays bounded.
 func TestFetchesWithoutDeletesGoToTheDiskFarAboveTheLimit(t *testing.T) {
 	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
 		const queues = 40
@@ -354,7 +354,7 @@ func TestBodiesDoNotStopASearch(t *testing.T) {
 
 func TestWritesStayBoundedWhileASearchWaitsForMemory(t *testing.T) {
 	for _, size := range []int{1 << 10, 28 << 10} {
-		const limit, others, rounds, batch = 1 << 20, 450 << 10, 100, 8
+		const limit, others, rounds, batch = 1 << 20, 450 << 10, 140, 8
 		withMemory(t, limit, func(t *testing.T, w *shortage) {
 			w.server.ObserveLevel(feature.EvictedBodies)
 			time.Sleep(5 * time.Second)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"chasqui/backend"
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/metadata"
 	"chasqui/node/level/feature"
@@ -16,22 +17,21 @@ type storer interface {
 }
 
 // capped fails a call and returns true if the command adds messages to a queue or an account that has reached its cap.
-// A backup is restored whatever its size.
-func (s *Server) capped(call *rpc.Call, target storer, request *backend.Execute) bool {
-	err := s.capError(target, request)
+func (s *Server) capped(call *rpc.Call, target storer, request *backend.Execute, kind budget.Kind) bool {
+	err := s.capError(target, request, kind)
 	if err != nil {
 		call.Fail(err)
 	}
 	return err != nil
 }
 
-func (s *Server) capError(target storer, request *backend.Execute) error {
-	moves := request.Kind == queue.KindTransfer
-	if !s.caps.Any() || !moves && request.Kind != queue.KindSend && request.Kind != queue.KindFetch {
+func (s *Server) capError(target storer, request *backend.Execute, kind budget.Kind) error {
+	moves := kind == budget.Move
+	if !s.caps.Any() || !kind.Rules().Caps {
 		return nil
 	}
 	c, err := request.Decode()
-	if err != nil || moves && addsMessages(request) || c.Fetch != nil && len(c.Fetch.Messages) == 0 {
+	if err != nil {
 		return nil
 	}
 	stored := target.Stored(c.Partition)

@@ -57,10 +57,11 @@ func (s *Server) execute(call *rpc.Call) {
 			s.receive(call, target, &request, began)
 			return
 		}
-		if !unblocksQueue(target, &request) && s.capped(call, target, &request) {
+		kind := kindIn(target, &request)
+		if s.capped(call, target, &request, kind) {
 			return
 		}
-		if reason := s.overloadReason(target, &request); reason != "" {
+		if reason := s.overloadReason(target, &request, kind); reason != "" {
 			err := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason}
 			s.logCommand(target, &request, began, err)
 			call.Fail(err)

@@ -247,10 +247,11 @@ func (s *Server) executeLeaderless(call *rpc.Call, request *backend.Execute) {
 			call.Fail(err)
 			return
 		}
-		if s.capped(call, member, request) {
+		kind := kindOf(request)
+		if s.capped(call, member, request, kind) {
 			return
 		}
-		if reason := s.leaderlessOverloadReason(request); reason != "" {
+		if reason := s.leaderlessOverloadReason(request, kind); reason != "" {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason})
 			return
 		}

@@ -48,6 +48,7 @@ func (n *serverMetrics) countRejection(forMemory bool) {
 // Metrics adds the host's metrics to a page. Queues and messages are counted only for the slots that the host leads, so
 // that the sum over all hosts counts each once.
 func (s *Server) Metrics(page *metrics.Page) {
+	page.Add("chasqui_disk_large_queues", float64(s.largeQueues.Load()))
 	page.Add("chasqui_message_memory_used_bytes", float64(s.budget.Used()))
 	page.Add("chasqui_message_memory_limit_bytes", float64(s.cfg.MaxStateBytes))
 	page.Add("chasqui_sends_refused_total", float64(s.metrics.withoutMemory.Load()), "memory")

@@ -3,11 +3,11 @@ package server
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node/level"
@@ -33,7 +33,7 @@ func TestAFullSubscriptionLeavesRoomAndHasABoundedOverdraft(t *testing.T) {
 		require.Equal(t, 5, w.fill(2, 200, 1000, queue.Send{}), "other queues go on")
 		require.True(t, backend.IsOverloaded(w.admit(backend.CheckOnly, 0)))
 
-		const size, fit = 200_000, overdraftBytes / 200_000
+		const size, fit = 200_000, budget.OverdraftBytes / 200_000
 		for range fit {
 			require.NoError(t, w.admit(backend.Overdraw, size))
 		}
@@ -44,11 +44,4 @@ func TestAFullSubscriptionLeavesRoomAndHasABoundedOverdraft(t *testing.T) {
 			require.NoError(t, w.admit(backend.Overdraw, size), "the debt is repaid")
 		}
 	})
-}
-
-func TestTheDebtOfADeletedSubscriptionEnds(t *testing.T) {
-	o, other, now := overdraft{debts: map[queue.PartitionID]debt{}}, queue.PartitionID{Queue: 2}, time.Now()
-	require.True(t, o.take(partition, overdraftBytes, now))
-	require.False(t, o.take(other, 1, now.Add(debtKeep)))
-	require.True(t, o.take(other, 1, now.Add(debtKeep+time.Second)))
 }

@@ -22,6 +22,8 @@ const (
 	// deleteAfter is how long the data of a removed replica stays on the disk. The group has committed its removal, so
 	// nothing needs it. It stays in case an operator must recover from an error.
 	deleteAfter = time.Hour
+	// deleteSoonAfter is the same while the disk is short, because the replica may have left to make room.
+	deleteSoonAfter = 5 * time.Minute
 	// deleteInterval is how often the host looks for such data.
 	deleteInterval = time.Minute
 	// retryInterval is how often a replica tries to start on a full disk.
@@ -303,11 +305,13 @@ func (s *Server) deleteRemoved() {
 
 // due returns the replicas whose data can be deleted.
 func (s *Server) due() []uint32 {
+	short := s.largeQueues.Load() > 0 || s.replicas.Space().State != replication.SpaceFine
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var due []uint32
 	for _, number := range slices.Sorted(maps.Keys(s.unnamed)) {
-		if node.Since(s.host.Clock, s.unnamed[number]) >= deleteAfter {
+		age := node.Since(s.host.Clock, s.unnamed[number])
+		if age >= deleteAfter || age >= deleteSoonAfter && short {
 			due = append(due, number)
 		}
 	}

@@ -38,8 +38,7 @@ type Server struct {
 	rateLimits      rateLimits
 	caps            *caps.Keeper
 	shortages       shortages
-	reserved        reservations
-	overdraft       overdraft
+	overdraft       budget.Overdraft
 	metrics         serverMetrics
 	consumerReports consumerReports
 	activity        atomic.Pointer[activity.Recorder] // nil before the first round
@@ -52,6 +51,7 @@ type Server struct {
 	heardAt         atomic.Pointer[time.Time]         // when the metadata service last responded; nil if never
 	placed          atomic.Pointer[placement]         // nil before the first topology
 	refused         atomic.Bool                       // a command was refused since memory has become short
+	largeQueues     atomic.Int64                      // how many are near their shares of the disk
 	budget          *budget.Host
 	tasks           *node.Tasks
 
@@ -80,7 +80,7 @@ type Config struct {
 	MaxStateBytes int64
 	// Backlog configures when else messages are spilled. New sets its view of memory. Default 65,536 resident messages,
 	// segments of 512, and files of 64 MiB. With this default or more, the limit on resident messages applies only once
-	// all messages take plentyBytes, or an eighth of MaxStateBytes if that is less.
+	// memory is not plentiful (budget.Load.Plentiful).
 	Backlog slot.Backlog
 	// Replication holds the settings that all slots share: HostID, timeouts and limits. The rest is set for each
 	// slot. Rejoin says that the host's data folder replaces a lost one. The host then rejoins every slot of which
@@ -94,10 +94,6 @@ type Config struct {
 
 // residentMax is the default of Backlog.ResidentMax.
 const residentMax = 65_536
-
-// plentyBytes is the memory use below which no backlog is spilled, however long it is. Small loads then need no disk
-// reads. A higher value would enlarge each snapshot, which halves the throughput of a burst of sends.
-const plentyBytes = 256 << 20
 
 // DefaultConfig returns the defaults. The caller must set Replication.HostID.
 func DefaultConfig() Config {
@@ -116,18 +112,13 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 		unnamed: make(map[uint32]time.Time), logLimiter: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
 		budget: budget.New(cfg.MaxStateBytes), reads: newReads(),
 	}
-	s.cfg.Backlog.Budget = s.budget
-	if cfg.Backlog.ResidentMax >= residentMax {
-		plenty := min(cfg.MaxStateBytes/8, plentyBytes)
-		s.cfg.Backlog.MemoryPlentiful = func() bool { return s.budget.Used() < plenty }
-	}
+	s.cfg.Backlog.Budget, s.cfg.Backlog.Bursts = s.budget, cfg.Backlog.ResidentMax >= residentMax
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
 	s.tasks.Go("watch queues", s.watchQueues)
 	s.caps, s.shortages.heard = caps.New(host, s.measureStored), map[string]heardShortage{}
 	s.tasks.Go("tell of shortages", s.tellShortages)
 	backend.Handle(server, backend.ShortageRPC, s.hearShortage)
 	server.HandleInline(backend.MethodExecute, s.execute)
-	s.overdraft.debts = map[queue.PartitionID]debt{}
 	server.HandleInline(backend.MethodOverdraw, s.forLedSend(s.overdraw))
 	server.HandleInline(backend.MethodCheckRoom, s.forLedSend(s.checkRoom))
 	server.HandleInline(backend.MethodWait, s.wait)
@@ -154,6 +145,9 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	s.members.Store(&map[uint16]*leaderless.Member{})
 	replicas.SetNonRaftSnapshotSize(s.membersBytes)
 	replicas.SetSpaceDetails(func() string { return s.describeHolders(budget.OnDisk) })
+	replicas.WatchSpace(func(space replication.Space) {
+		s.budget.SetDisk(budget.Disk{Room: space.Room, Divided: s.Level() >= feature.DiskShares})
+	})
 	s.handleLeaderless(server)
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/level/feature"
@@ -107,7 +108,7 @@ func TestAFullPeerStopsOnlyItsLargestQueues(t *testing.T) {
 		otherSlots.Report(shortMemory, nil)
 		time.Sleep(4 * shortageInterval)
 		require.Zero(t, w.fill(1, 1, 10, queue.Send{}))
-		require.ErrorContains(t, w.sendLeaderless(2, 10), peerFull)
+		require.ErrorContains(t, w.sendLeaderless(2, 10), string(budget.PeerFull))
 		require.NoError(t, w.sendLeaderless(3, 10))
 		w.requireContained()
 		otherSlots.Close()
@@ -128,14 +129,14 @@ func TestAMigrationNeedsRoomOnEachHost(t *testing.T) {
 			otherSlots := short.server.budget.NewSource()
 			otherSlots.Report(shortMemory*3/4, nil)
 			time.Sleep(2 * shortageInterval)
-			require.ErrorContains(t, offer(queue.Import{Memory: shortMemory / 8}), noRoom)
+			require.ErrorContains(t, offer(queue.Import{Memory: shortMemory / 8}), string(budget.NoMemory))
 			require.NoError(t, offer(queue.Import{Memory: shortMemory / 16}))
 			otherSlots.Report(shortMemory*9/10, nil)
 			time.Sleep(2 * shortageInterval)
-			require.NoError(t, offer(queue.Import{Memory: smallPartitionBytes}))
+			require.NoError(t, offer(queue.Import{Memory: 32 << 10}))
 			otherSlots.Report(shortMemory+1, nil)
 			time.Sleep(2 * shortageInterval)
-			require.ErrorContains(t, offer(queue.Import{}), noRoom)
+			require.ErrorContains(t, offer(queue.Import{}), string(budget.NoMemory))
 			require.NoError(t, offer(queue.Import{Parts: 2}), "a frozen partition does not wait")
 			otherSlots.Close()
 			time.Sleep(2 * shortageInterval)
@@ -163,7 +164,7 @@ func TestLowDisksOfAMajorityStopOnlyTheLargestQueue(t *testing.T) {
 	inCluster(t, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
 		w := hosts[0]
 		w.create(1, queue.Settings{})
-		w.server.budget.NewSource().Report(0, []queue.Holding{{Queue: 1, Stored: lowDiskBytes}})
+		w.server.budget.NewSource().Report(0, []queue.Holding{{Queue: 1, Stored: budget.DiskBytesMin}})
 		for i, follower := range hosts[1:] {
 			follower.disk.SetCapacity(follower.disk.Used() + follower.server.replicas.Space().Needed*3/2)
 			time.Sleep(3 * time.Second)
@@ -230,9 +231,9 @@ func TestConcurrentMigrationsDoNotGetTheSameRoom(t *testing.T) {
 		require.NoError(t, offer(1, shortMemory/2))
 		require.NoError(t, offer(1, shortMemory/2), "a migration asks in each round")
 		require.NoError(t, offer(2, shortMemory/4))
-		require.ErrorContains(t, offer(3, shortMemory/2), noRoom)
-		require.NoError(t, offer(4, smallPartitionBytes))
-		time.Sleep(reservationTime)
+		require.ErrorContains(t, offer(3, shortMemory/2), string(budget.NoMemory))
+		require.NoError(t, offer(4, 32<<10))
+		time.Sleep(budget.ReservationTime)
 		require.NoError(t, offer(3, shortMemory/2))
 	})
 }
@@ -244,8 +245,10 @@ func TestAFollowerReservesNoRoom(t *testing.T) {
 			Import: &queue.Import{Migration: 1, Memory: shortMemory / 2}}
 		for _, h := range hosts {
 			slot := h.server.slots[slot0]
-			require.Empty(t, h.server.overloadReason(slot, &backend.Execute{Kind: offer.Kind, Command: offer.Encode()}))
-			require.Equal(t, slot.Replica().IsLeader(), len(h.server.reserved.of) > 0)
+			require.Empty(t, h.server.overloadReason(slot, &backend.Execute{Kind: offer.Kind, Command: offer.Encode()},
+				budget.Copy))
+			second := h.server.budget.Reserve(partition, budget.Size{Memory: shortMemory / 2}, nil, nil, time.Now())
+			require.Equal(t, slot.Replica().IsLeader(), second != "")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"io"
+	"time"
 
 	"chasqui/backend/queue"
 	"chasqui/node/replication"
@@ -64,9 +65,10 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 	}
 	woken = s.wakeDirty(now)
 	s.sizeStale = true
-	// Not after each entry, because computeSize visits every partition.
-	if now >= s.nextSizeMs || s.unmeasured >= s.limits.Budget.Step() {
-		s.nextSizeMs = now + sizeIntervalMs*int64(1+s.computeSize()/1000)
+	// Not after each entry, because computeSize visits every partition. The host's clock counts: in a replay, hours of
+	// replicated time pass in a second.
+	if at := s.host.Clock.Now(); !at.Before(s.nextSize) || s.unmeasured >= s.limits.Budget.Step() {
+		s.nextSize = at.Add(sizeInterval * time.Duration(1+s.computeSize()/1000))
 	}
 	return results, woken
 }
@@ -93,6 +95,7 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		s.waits.markAllDirty() // long polls on a partition that migrates must retry at its new slot
 		signal(s.migrantsWake)
 	case queue.KindImport:
+		s.imports.Store(true)
 		signal(s.migrantsWake)
 	case queue.KindReceive, queue.KindMoveTask, queue.KindConfigure:
 		// Only consumers make a reader load its log. A restore configures a reader before it brings the reader's older
@@ -138,19 +141,19 @@ func (s *Slot) wakeDirty(now int64) []*waiter {
 // Replica returns the slot's replica, for its status and for hints at the leader.
 func (s *Slot) Replica() *replication.Replica { return s.replica }
 
-// sizeIntervalMs is the time between two calls of computeSize for each thousand partitions, unless many bytes come.
-const sizeIntervalMs = 100
+// sizeInterval is the time between two calls of computeSize for each thousand partitions, unless many bytes come.
+const sizeInterval = 100 * time.Millisecond
 
 // computeSize updates the sizes and the budget, and wakes the task that spills messages if a backlog is long or
 // memory is short. It returns the number of partitions, which determines its cost.
 func (s *Slot) computeSize() (partitions int) {
 	totals := s.state.Totals()
-	s.sizeStale, s.unmeasured = false, 0
+	s.sizeStale, s.unmeasured, s.longest = false, 0, totals.Longest
 	s.holdings = s.state.AppendHoldings(s.holdings[:0])
 	s.source.Report(totals.Memory, s.holdings)
 	s.source.ReportUnwritten(s.unwritten())
 	s.snapshotBytes.Store(totals.Encoded)
-	if s.limits.shouldSpill(totals.Longest) || s.limits.halfFull() {
+	if s.limits.shouldSpill(totals.Longest) || s.limits.Budget.Load().Short() {
 		signal(s.backlog.spillWake)
 	}
 	return totals.Partitions

@@ -320,10 +320,19 @@ func (s *Slot) sendSegments(ctx context.Context, d *outgoingMigration, segments 
 			bytes += int64(segment.Size)
 		}
 	}
+	// A frozen partition was admitted, and must not wait for room.
+	s.mu.Lock()
+	asks := s.state.Level >= feature.DiskShares && s.migrantState(d.Migration) == 0
+	s.mu.Unlock()
+	left := bytes
 	for batch := range slices.Chunk(missing, bringsMax) {
+		part := queue.Import{Migration: d.Number}
+		if asks {
+			part.Disk = left
+		}
 		answers := make(chan error, len(batch))
 		for i := range batch {
-			if !s.tasks.Go("bring a run", func(context.Context) { answers <- s.sendSegment(ctx, d, &batch[i]) }) {
+			if !s.tasks.Go("bring a run", func(context.Context) { answers <- s.sendSegment(ctx, d, &batch[i], part) }) {
 				answers <- context.Canceled
 			}
 		}
@@ -335,14 +344,15 @@ func (s *Slot) sendSegments(ctx context.Context, d *outgoingMigration, segments 
 		}
 		for i := range batch {
 			brought[batch[i].ID] = true
+			left -= int64(batch[i].Size)
 		}
 		s.tell(d, fmt.Sprintf("%d runs of stored messages are copied", len(brought)))
 	}
 	return bytes, nil
 }
 
-// sendSegment brings a segment, unless consumers have got to it meanwhile.
-func (s *Slot) sendSegment(ctx context.Context, d *outgoingMigration, segment *queue.Segment) error {
+// sendSegment brings a segment in a part, unless consumers have got to it meanwhile.
+func (s *Slot) sendSegment(ctx context.Context, d *outgoingMigration, segment *queue.Segment, part queue.Import) error {
 	records, err := s.recordsOf(segment)
 	if err != nil {
 		s.mu.Lock()
@@ -355,8 +365,8 @@ func (s *Slot) sendSegment(ctx context.Context, d *outgoingMigration, segment *q
 			return err
 		}
 	}
-	return s.sendImport(ctx, d, queue.Import{Migration: d.Number, Segment: queue.Segment{ID: segment.ID, Sum: segment.Sum},
-		Data: records})
+	part.Segment, part.Data = queue.Segment{ID: segment.ID, Sum: segment.Sum}, records
+	return s.sendImport(ctx, d, part)
 }
 
 func (s *Slot) tell(d *outgoingMigration, text string) {
@@ -418,6 +428,9 @@ func (s *Slot) propose(ctx context.Context, unit queue.PartitionID, step queue.M
 	return result.(*queue.Result).Code, nil
 }
 
+// Imports reports whether a partition is migrating to the slot.
+func (s *Slot) Imports() bool { return s.imports.Load() }
+
 // runMigrants looks after migrants, as long as there are any.
 func (s *Slot) runMigrants(ctx context.Context) {
 	for {
@@ -429,6 +442,7 @@ func (s *Slot) runMigrants(ctx context.Context) {
 		for more := true; more && node.Wait(ctx, s.host.Clock, migrantInterval) == nil; {
 			s.mu.Lock()
 			migrants := s.state.Migrants()
+			s.imports.Store(slices.ContainsFunc(migrants, func(m queue.Migrant) bool { return m.State == queue.Arriving }))
 			s.mu.Unlock()
 			more = len(migrants) > 0
 			for i := range migrants {

@@ -203,8 +203,8 @@ func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 
 func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := startAlone(t)
-		s.limits.MemoryPlentiful = func() bool { return true }
+		s := startLimited(t, nil, 8<<30)
+		s.limits.Bursts = true
 		time.Sleep(time.Minute) // the level rises
 		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}

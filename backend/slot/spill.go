@@ -10,18 +10,10 @@ import (
 	"chasqui/node"
 )
 
-// The leader of a slot frees memory. It says what each partition may keep, and the state chooses the commands
-// (backend/queue/relief.go):
-//
-//	memory is plentiful                      everything
-//	otherwise                                Backlog.ResidentMax messages and bodies
-//	the queue is above its share of 50 %     a few segments, and no bodies if its search for a FIFO group waits
-//	the queue is above its share of 75 %     only the headers that consumers need
+// The leader of a slot frees memory. The budget says what each partition may keep (backend/budget/keep.go), and the
+// state chooses the commands (backend/queue/relief.go).
 
 const (
-	// residentSegments and residentBytes are these few segments. That is more than reloads bring.
-	residentSegments = 3
-	residentBytes    = 1 << 20
 	// freesMin is the least memory that is worth a segment, which needs some memory itself. A queue that may keep a few
 	// segments waits for freesUsual.
 	freesMin, freesUsual = 4 << 10, 64 << 10
@@ -40,24 +32,13 @@ func (s *Slot) keep(id queue.PartitionID, nowMs int64, messages int, bytes int64
 	}
 }
 
-// keepByBudget returns the limits of a partition, or false if it has none. The caller holds mu.
-func (s *Slot) keepByBudget(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
-	switch {
-	case !s.limits.Budget.Memory(budget.Reload, id.Queue).Fits(0):
-		return s.keep(id, nowMs, 0, 0), true
-	case !s.limits.maySearch(id):
-		// The bodies must leave room for the headers of a search.
-		if window, full := s.state.LockedWindow(id); window > 0 && !full {
-			if keep := s.keep(id, nowMs, residentSegments*s.limits.SegmentMessages, 0); keep.Consumers {
-				keep.SearchWaits = true
-				return keep, true
-			}
-		}
-		share := s.limits.Budget.Memory(budget.Search, id.Queue)
-		return s.keep(id, nowMs, residentSegments*s.limits.SegmentMessages, min(residentBytes, share.Most/2)), true
-	}
+// planned returns the limits of a partition, or false if it has none. The caller holds mu.
+func (s *Slot) planned(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
+	most, limited := s.limits.Budget.Plan().Keep(s.describe(id))
+	keep := s.keep(id, nowMs, most.Messages, most.Bytes)
+	keep.SearchWaits = most.ForSearch
 	// A partition that has begun to spill goes on until a quarter is left.
-	return s.keep(id, nowMs, math.MaxInt32, math.MaxInt64), s.limits.shouldSpill(s.state.ResidentMessages(id) * 4)
+	return keep, limited || s.limits.shouldSpill(s.state.ResidentMessages(id)*4)
 }
 
 // spillMessages frees memory until ctx ends.
@@ -68,7 +49,7 @@ func (s *Slot) spillMessages(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if _, err := s.relieve(ctx, math.MaxInt32, s.keepByBudget); err != nil && ctx.Err() == nil {
+		if _, err := s.relieve(ctx, math.MaxInt32, s.planned); err != nil && ctx.Err() == nil {
 			s.host.Log.Warn("messages could not be folded; trying again later", "slot", s.number, "error", err)
 			_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
 		}
@@ -95,6 +76,33 @@ func (s *Slot) relieve(ctx context.Context, rounds int,
 	return false, nil
 }
 
+// evictOldBodies moves bodies to the disk when they reach budget.BodyAge, until ctx ends. It pauses while a disk is
+// low, because a body takes its room twice until the next snapshot.
+func (s *Slot) evictOldBodies(ctx context.Context) {
+	mayEvict := func() bool { return s.replica.IsLeader() && len(s.replica.Disks().Low) == 0 && !s.HasWriteBacklog() }
+	for node.WaitAligned(ctx, s.host.Clock, sweepInterval) == nil {
+		if !mayEvict() {
+			continue
+		}
+		beforeMs := s.replica.NowMs() - budget.BodyAge.Milliseconds()
+		s.mu.Lock()
+		ids := s.state.WithOldBodies(beforeMs)
+		s.mu.Unlock()
+		for len(ids) > 0 && mayEvict() {
+			s.mu.Lock()
+			commands := s.state.EvictOld(ids[0], beforeMs, s.limits.SegmentMessages)
+			s.mu.Unlock()
+			evicted, err := s.proposeAll(ctx, commands)
+			if err != nil && ctx.Err() == nil {
+				s.host.Log.Warn("old bodies could not be evicted; trying again later", "slot", s.number, "error", err)
+			}
+			if evicted == 0 {
+				ids = ids[1:]
+			}
+		}
+	}
+}
+
 // repackBodies brings evicted bodies back into memory, for splits and to free sparse segments, until ctx ends.
 func (s *Slot) repackBodies(ctx context.Context) {
 	for {
@@ -119,10 +127,10 @@ func (s *Slot) repackBodies(ctx context.Context) {
 	}
 }
 
-// repack brings back the bodies of one partition, as long as its queue could get as many by sends.
+// repack brings back the bodies of one partition, as long as its queue has room.
 func (s *Slot) repack(ctx context.Context, r *queue.Repack) (unread error) {
 	for bodies := r.Next(0); len(bodies) > 0 && s.replica.IsLeader(); bodies = r.Next(bodies[len(bodies)-1].Seq) {
-		if !r.Split && !s.limits.Budget.Memory(budget.Send, r.Partition.Queue).Fits(0) {
+		if !r.Split && !s.limits.Budget.Plan().MayInline(r.Partition.Queue) {
 			break
 		}
 		if err := s.bodies(ctx).read(evicted(bodies)); err != nil && !errors.Is(err, errBodyMoved) {

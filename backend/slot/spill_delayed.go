@@ -52,7 +52,7 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, soon bool) {
 		switch _, fetched := s.backlog.unreadable[id]; {
 		case fetched:
 			return 0
-		case !s.limits.maySearch(id):
+		case !s.limits.Budget.Plan().Roomy(id.Queue, s.limits.SegmentMessages):
 			soon = true
 			return nowMs
 		case short:

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
@@ -41,19 +40,29 @@ const (
 	storeWaitMax, storePoll = time.Minute, 2 * time.Millisecond
 	// sweepInterval is how often the space of old segments is freed.
 	sweepInterval = 10 * time.Second
+	// repackPause lies between two files that are repacked. New segments are stored meanwhile.
+	repackPause = 50 * time.Millisecond
 )
 
 // storeSegments stores closed segments, and frees the space of old ones, until ctx ends.
 func (s *Slot) storeSegments(ctx context.Context) {
 	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, sweepInterval))
 	defer timer.Stop()
-	for {
+	var sweptAt time.Time
+	for repacks := false; ; {
 		select {
 		case <-s.storeWake:
 			s.storeClosed(ctx)
 		case <-timer.C():
-			s.sweep()
-			timer.Reset(node.UntilAligned(s.host.Clock, sweepInterval))
+			if !repacks || node.Since(s.host.Clock, sweptAt) >= sweepInterval {
+				s.sweep()
+				sweptAt = s.host.Clock.Now()
+			}
+			if repacks = s.repackFile(); repacks {
+				timer.Reset(repackPause)
+			} else {
+				timer.Reset(node.UntilAligned(s.host.Clock, sweepInterval))
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -85,6 +94,7 @@ func (s *Slot) storeClosed(ctx context.Context) {
 				}
 				s.storeStalled.Store(true)
 				s.sweep() // which may make room
+				s.repackFile()
 				if node.Wait(ctx, s.host.Clock, failedInterval) != nil {
 					return
 				}
@@ -142,7 +152,7 @@ func (s *Slot) awaitStore() {
 
 // mustStore reports whether segments wait for the disk while the host is far above its limit.
 func (s *Slot) mustStore() bool {
-	return s.unwritten() > storedBytes && s.limits.Budget.Overdrawn(budget.Reload)
+	return s.unwritten() > storedBytes && s.limits.Budget.Load().Overdrawn()
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.
@@ -184,6 +194,24 @@ func (s *Slot) sweep() {
 	if err != nil {
 		s.host.Log.Warn("the space of old messages could not be freed; trying again later", "slot", s.number, "error", err)
 	}
+}
+
+// repackFile repacks one file if deleted messages take more of the disk than the budget allows. It reports whether
+// another call may free more.
+func (s *Slot) repackFile() (again bool) {
+	host := s.limits.Budget
+	if wasted := s.store.Wasted(); wasted == 0 || wasted <= host.Plan().WasteMax() {
+		return false
+	}
+	if host.Repacking.Swap(true) {
+		return true
+	}
+	defer host.Repacking.Store(false)
+	freed, err := s.store.Repack(s.replicas.Space().Free / 2)
+	if err != nil {
+		s.host.Log.Warn("the space of old messages could not be freed; trying again later", "slot", s.number, "error", err)
+	}
+	return freed
 }
 
 func (s *Slot) stateSegments() queue.SegmentLists {

@@ -82,9 +82,11 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "1 % of the writes to the disk of {{ $labels.host }} take over {{ $value | humanizeDuration }}."}
 
-      # A host refuses sends when it has less than it needs.
+      # A host refuses sends when it has less than it needs, and its largest queues do so earlier.
       - alert: DiskLow
-        expr: chasqui_disk_free_bytes < 3 * chasqui_disk_needed_bytes
+        expr: |
+          chasqui_disk_free_bytes < 3 * chasqui_disk_needed_bytes
+            or (chasqui_disk_free_bytes and on (installation, host) chasqui_disk_large_queues > 0)
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The disk of {{ $labels.host }} has {{ $value | humanize1024 }}B left. Sends will be refused soon."}

@@ -142,6 +142,7 @@ var Table = []Metric{
 	{"chasqui_journal_size_bytes", Gauge, Disks, nil, "Size of the journal on the disk"},
 	{"chasqui_disk_free_bytes", Gauge, Disks, nil, "Free room on the disk of the data folder"},
 	{"chasqui_disk_needed_bytes", Gauge, Disks, nil, "Free room that the host needs. With less it refuses sends"},
+	{"chasqui_disk_large_queues", Gauge, Disks, nil, "Queues that are near their shares of the disk, or above them"},
 
 	{"chasqui_message_memory_used_bytes", Gauge, Backends, nil, "Memory that messages take"},
 	{"chasqui_message_memory_limit_bytes", Gauge, Backends, nil,

@@ -77,6 +77,8 @@ type Space struct {
 	State SpaceState
 	// Free is what can still be written in bytes, Needed what should be free at least.
 	Free, Needed int64
+	// Room is by how many bytes the states can grow before the disk stays low.
+	Room int64
 	// Since is when the state was reached.
 	Since time.Time
 }
@@ -89,6 +91,14 @@ type spaceMonitor struct {
 	now          Space
 	nonRaftBytes func() int64  // see SetNonRaftSnapshotSize; may be nil
 	details      func() string // see SetSpaceDetails; may be nil
+	watcher      func(Space)   // see WatchSpace; may be nil
+}
+
+// WatchSpace registers a function that gets each measurement. It must not block.
+func (n *Groups) WatchSpace(watcher func(Space)) {
+	n.space.mu.Lock()
+	defer n.space.mu.Unlock()
+	n.space.watcher = watcher
 }
 
 // SetSpaceDetails registers a function whose result is appended to the problem of a low or full disk.
@@ -154,19 +164,23 @@ func (s *spaceMonitor) measure() error {
 		return err
 	}
 	s.mu.Lock()
-	beside := s.nonRaftBytes
+	beside, watcher := s.nonRaftBytes, s.watcher
 	s.mu.Unlock()
+	recyclable := s.groups.journal.Stats().SizeBytes - s.groups.journal.SegmentBytes()
 	if beside != nil {
-		needed += beside()
+		bytes := beside()
+		needed, recyclable = needed+bytes, recyclable-bytes
 	}
 	before := s.groups.Space()
-	now := Space{State: spaceStateOf(before.State, free, needed), Free: free, Needed: needed, Since: before.Since}
+	now := Space{State: spaceStateOf(before.State, free, needed), Free: free, Needed: needed, Since: before.Since,
+		Room: roomOf(free, needed, recyclable)}
 	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
 		free>>20, needed>>20)
 	if disk, ok := s.groups.host.Disk.(node.InodeDisk); ok {
 		inodes, ok := disk.FreeInodes()
 		least := int64(inodesSlack + inodesPerReplica*len(replicas))
 		if state := spaceStateOf(before.State, inodes, least); ok && state > now.State {
+			now.Room = 0
 			now.State, text = state, fmt.Sprintf("%d inodes are free on the disk (df -i), and this host needs %d for new "+
 				"files, so remove files of other programs", inodes, least)
 		}
@@ -186,11 +200,24 @@ func (s *spaceMonitor) measure() error {
 	} else {
 		s.groups.journal.KeepFree(snapshot)
 	}
+	if watcher != nil {
+		watcher(now)
+	}
 	s.report(before.State, now, text)
 	for _, r := range replicas {
 		r.decideGrowth(now.State)
 	}
 	return nil
+}
+
+// roomOf returns Space.Room. The journal gives back its recyclable segments when the disk gets low. It may be slow or
+// unable to, so a low disk promises only half of what is left until it is full.
+func roomOf(free, needed, recyclable int64) int64 {
+	room := free - 2*needed + max(0, recyclable)
+	if free < 2*needed {
+		room = min(room, (free-needed)/2)
+	}
+	return max(0, room)
 }
 
 // roomFor returns the room that a snapshot may need, for a state of about this many bytes.
@@ -323,7 +350,7 @@ func (r *Replica) decideGrowth(own SpaceState) {
 	in := r.currentRaft()
 	if in == nil || in.raft.State() != raft.Leader {
 		r.diskFull.Store(nil)
-		r.disksLow.Store(false)
+		r.disks.Store(nil)
 		return
 	}
 	states, progress, others := map[string]SpaceState{r.cfg.HostID: own}, in.transport.progress(), r.otherVoters()
@@ -333,8 +360,9 @@ func (r *Replica) decideGrowth(own SpaceState) {
 		}
 	}
 	r.diskFull.Store(fullMember(states, r.cfg.HostID, 1+len(others)))
-	worst := slices.Max(slices.Collect(maps.Values(states)))
-	r.disksLow.Store(worst != SpaceFine && !othersHaveRoom(states, 1+len(others)))
+	disks := &Disks{Voters: 1 + len(others), Heard: slices.Sorted(maps.Keys(states))}
+	disks.Low = slices.DeleteFunc(slices.Clone(disks.Heard), func(id string) bool { return states[id] == SpaceFine })
+	r.disks.Store(disks)
 	if own == SpaceFull && othersHaveRoom(states, 1+len(others)) && now.Sub(r.yieldedAt) > yieldPause {
 		r.groups.host.Log.Warn("gives up the leadership, because this host's disk is full and those of others are not",
 			"group", r.cfg.Name)
@@ -343,8 +371,20 @@ func (r *Replica) decideGrowth(own SpaceState) {
 	}
 }
 
-// DisksLow reports, on a leader, whether the group cannot commit without a disk that is low on space.
-func (r *Replica) DisksLow() bool { return r.disksLow.Load() }
+// Disks is what a leader knows of its voters' disks.
+type Disks struct {
+	Voters int
+	// Heard are the hosts of the voters that answer, and Low those of them whose disks are low or full.
+	Heard, Low []string
+}
+
+// Disks returns the zero value on a follower. The lists must not be changed.
+func (r *Replica) Disks() Disks {
+	if disks := r.disks.Load(); disks != nil {
+		return *disks
+	}
+	return Disks{}
+}
 
 // yieldPause is the least time between two attempts of a leader to yield.
 const yieldPause = 15 * time.Second

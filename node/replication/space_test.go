@@ -391,3 +391,11 @@ func TestAHostDoesNotOutliveItsFolder(t *testing.T) {
 		require.ErrorIs(t, <-ended, fs.ErrNotExist)
 	})
 }
+
+func TestRoomEndsBeforeTheDiskIsFull(t *testing.T) {
+	for _, c := range []struct{ free, recyclable, room int64 }{
+		{1000, 0, 800}, {1000, 500, 1300}, {1000, -50, 800}, {180, 0, 0}, {180, 500, 40}, {100, 500, 0},
+	} {
+		require.Equal(t, c.room, roomOf(c.free, 100, c.recyclable), c)
+	}
+}

@@ -29,7 +29,6 @@ const (
 	MovingPartitions ExcuseName = "moving-partitions"
 	StoredGroups     ExcuseName = "stored-groups"
 	LockedGroups     ExcuseName = "locked-groups"
-	FullOfIDs        ExcuseName = "full-of-ids"
 	StaleAddress     ExcuseName = "stale-address"
 	LateRepair       ExcuseName = "late-repair"
 	MetadataDown     ExcuseName = "metadata-down"
@@ -61,7 +60,6 @@ var excuses = []struct {
 	{MovingPartitions, rulePolls, "partitions migrate or split in this run"},
 	{StoredGroups, rulePolls, "few messages of a FIFO queue are in memory, and a free group may be far behind"},
 	{LockedGroups, rulePolls, "a host with little memory has stopped its search for free groups within a minute"},
-	{FullOfIDs, "backlog-flows", "deduplication IDs leave no memory for that search until they expire"},
 	{StaleAddress, RuleSendsAgain, "a client has missed a move of the virtual IP"},
 	{LateRepair, RuleSendsAgain, "an operator still repairs a folder"},
 	{MetadataDown, RuleSendsAgain, "metadata hosts wait for a peer at their start"},

@@ -206,6 +206,10 @@ const (
 	SpilledSettings = 11
 	// FullSubscriptions gives topics a share of their account's cap, and lets frontends use backend.Admission.
 	FullSubscriptions = 11
+	// DiskShares lets the shares of a disk follow its room. Hosts report them, and migrations ask for room on the disks.
+	DiskShares = 11
+	// UnlimitedRetries exempts standard queues with a retry delay from queue.InFlightMax.
+	UnlimitedRetries = 11
 	// BackupGaps lets a backup leave out and name the messages that no host can read.
 	BackupGaps = 11
 )

@@ -57,9 +57,7 @@ type queue struct {
 	// from is the URL from which the consumer receives. idle, unless it is nil, runs after each empty receive.
 	from string
 	idle func()
-	// mayWait, unless it is nil, reports whether the manual lets the consumer get nothing now.
-	mayWait func() bool
-	sent    []*message
+	sent []*message
 }
 
 // create makes the queue of a backlog. settings are names and values by turns.
@@ -232,17 +230,13 @@ func (q *queue) count(is func(*message) bool) (count int) {
 
 // consume receives until no message is missing, and gives the messages of each receive to work.
 func (q *queue) consume(missing func(*message) bool, work func([]*message)) {
-	progressed := q.Operator.Now()
 	for left, waited := q.count(missing), time.Duration(0); left > 0 && !q.failed(); {
 		began, found := q.Operator.Now(), q.receive()
 		if work(found); len(found) == 0 && q.idle != nil {
 			q.idle()
 		}
 		if now := q.count(missing); now < left {
-			left, waited, progressed = now, 0, q.Operator.Now()
-		} else if q.mayWait != nil && q.mayWait() {
-			waited = 0
-			q.Excuse(outcome.FullOfIDs, began, q.Operator.Now(), q.Operator.Now() > progressed+patience)
+			left, waited = now, 0
 		} else if waited += q.Operator.Now() - began; waited > patience {
 			q.violate(q.rule, "a consumer of %s has waited %v for any of %d messages, such as %s", q.from, patience, left,
 				q.sent[slices.IndexFunc(q.sent, missing)].id)

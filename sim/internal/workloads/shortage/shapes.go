@@ -3,7 +3,6 @@ package shortage
 import (
 	"encoding/json"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,10 +28,8 @@ const (
 	refusalsMax = 3
 	// noisyMax is how many messages of a noisy tenant may overtake a quiet tenant. 30 in flight make a tenant noisy.
 	noisyMax = 60
-	// idLifetime is how long a queue must know a deduplication ID. deduplicationTime is safely shorter.
-	idLifetime, deduplicationTime = 5 * time.Minute, 4 * time.Minute
-	// searchedBytes is the memory of a searched FIFO message: its header, its deduplication ID and at most a segment.
-	searchedBytes = 1 << 10
+	// deduplicationTime is shorter than the five minutes for which a queue must know an ID.
+	deduplicationTime = 4 * time.Minute
 	// exhaustTime is the time in which a resident backlog grows by the limit. Hosts learn of another host's shortage only
 	// after a second, and real clients do not fill a real host faster.
 	exhaustTime = 5 * time.Second
@@ -132,12 +129,6 @@ func (w *Shortage) lockedGroup() func() {
 	for i := range 3 {
 		q.send(fmt.Sprint("free-", i))
 	}
-	// Deduplication IDs of earlier workloads may leave no room for the search until they expire. A host must say so.
-	q.mayWait = func() bool {
-		return w.before+w.plan.Messages*searchedBytes > w.limit/2 && w.Operator.Now() < w.began+idLifetime &&
-			len(w.Cluster.SearchStops[path.Base(q.url)]) > 0
-	}
-	defer func() { q.mayWait = nil }()
 	isLocked := func(m *message) bool { return m.Group == "locked" }
 	q.consume(func(m *message) bool { return isStored(m) && !isLocked(m) },
 		func(found []*message) { q.delete(slices.DeleteFunc(slices.Clone(found), isLocked)) })

@@ -1,0 +1,236 @@
+package budget
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"chasqui/backend/queue"
+)
+
+const gb = 1_000_000_000
+
+var alone = Group{Self: "a", Voters: 1, Heard: []string{"a"}}
+
+// model is a host whose queues have one partition each. A queue's id is its index plus 1.
+type model struct {
+	limit, disk int64
+	queues      []queue.Holding
+	peers       map[string]Report
+}
+
+// drawSize draws each order of magnitude equally often.
+func drawSize(t *rapid.T, least, most int64, name string) int64 {
+	var sizes []int64
+	for size := least; size < 2*most; size *= 2 {
+		sizes = append(sizes, size)
+	}
+	size := rapid.SampledFrom(sizes).Draw(t, name)
+	return min(most, size+rapid.Int64Range(0, size).Draw(t, "more "+name))
+}
+
+func drawModel(t *rapid.T) *model {
+	m := &model{limit: drawSize(t, 16*mib, 8<<30, "memory"), disk: drawSize(t, 400*mib, 2000*gb, "disk")}
+	for i, account := range rapid.SliceOfN(rapid.IntRange(0, 3), 2, 24).Draw(t, "accounts") {
+		m.queues = append(m.queues, queue.Holding{Queue: uint64(i + 1), Account: fmt.Sprint(account)})
+	}
+	return m
+}
+
+// fill gives the queues drawn parts of 40 to so many percent of memory and disk.
+func (m *model) fill(t *rapid.T, percent int64) {
+	percent = rapid.Int64Range(40, percent).Draw(t, "percent")
+	weights, sum := make([]int64, len(m.queues)), int64(0)
+	for i := range weights {
+		weights[i] = drawSize(t, 1, 1000, "weight")
+		sum += weights[i]
+	}
+	for i, w := range weights {
+		m.queues[i].Memory, m.queues[i].Stored = m.limit/100*percent*w/sum, m.disk/100*percent*w/sum
+	}
+}
+
+func (m *model) decide() *Plan {
+	f := Facts{Load: Load{Limit: m.limit}, Peers: m.peers, Holdings: func(yield func(*queue.Holding) bool) {
+		for i := range m.queues {
+			if !yield(&m.queues[i]) {
+				return
+			}
+		}
+	}}
+	for _, q := range m.queues {
+		f.Used, f.Stored = f.Used+q.Memory, f.Stored+q.Stored
+	}
+	f.Disk = Disk{Room: max(0, m.disk-f.Stored), Divided: true}
+	return Decide(f)
+}
+
+// The leader has plenty of memory, and learns late that its follower, which has other slots too, is full.
+func TestMemoryIsBoundedAlthoughReportsAreLate(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		follower, late := drawModel(t), rapid.IntRange(0, 4).Draw(t, "late")
+		follower.queues[0].Memory = rapid.Int64Range(0, follower.limit).Draw(t, "other slots")
+		leader := &model{limit: 16 << 30, queues: follower.queues[1:]}
+		round, reports := follower.limit/stepParts, make([]Report, late)
+		request := round / int64(len(leader.queues))
+		for range 3 * stepParts {
+			reports = append(reports, follower.decide().Report(len(follower.queues)))
+			leader.peers, reports = map[string]Report{"b": reports[0]}, reports[1:]
+			plan := leader.decide()
+			for i := range leader.queues {
+				if q := &leader.queues[i]; plan.Admit(Send, q.Queue, request, Group{}) == "" {
+					q.Memory += request
+				}
+			}
+		}
+		end := follower.decide()
+		require.True(t, end.Above(LowPercent), "memory is used")
+		require.LessOrEqual(t, end.Used, end.Limit+min(end.Limit/8, adding.overdraft)+int64(late+1)*2*round)
+	})
+}
+
+func TestTheLargestHolderIsRefusedFirst(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m, r := drawModel(t), rapid.SampledFrom([]Resource{InMemory, OnDisk}).Draw(t, "resource")
+		if m.fill(t, 130); r == InMemory {
+			m.disk = Unlimited
+		} else {
+			m.limit = 0
+		}
+		plan, sums, hit := m.decide(), map[string]int64{}, map[string]bool{}
+		refused := func(q queue.Holding) bool { return plan.Admit(Send, q.Queue, 0, alone) != "" }
+		for _, q := range m.queues {
+			sums[q.Account], hit[q.Account] = sums[q.Account]+r.Of(&q), hit[q.Account] || refused(q)
+			require.False(t, refused(q) && plan.AdmitsAll(alone))
+		}
+		for _, small := range m.queues {
+			for _, large := range m.queues {
+				if refused(small) && (small.Account == large.Account && r.Of(&large) >= r.Of(&small) && !refused(large) ||
+					sums[large.Account] > sums[small.Account] && !hit[large.Account]) {
+					t.Fatalf("%+v is refused before %+v", small, large)
+				}
+			}
+		}
+	})
+}
+
+// What the queues hold at first cannot be freed, and may be far above the limit.
+func TestEveryQueueDrains(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		const segments = 3
+		m, turns := drawModel(t), Turns{}
+		m.fill(t, 1000)
+		reloaded := make([]int, len(m.queues))
+		for range segments * (1 + len(m.queues)/turnsMax) {
+			plan := m.decide()
+			for i, q := range m.queues {
+				part := Partition{ID: queue.PartitionID{Queue: q.Queue}, Consumed: true}
+				if reloaded[i] < segments && turns.MayReload(plan, part) {
+					require.True(t, turns.MayFetch(plan, part))
+					reloaded[i]++
+					part.Resident = turnBytes
+					require.False(t, plan.Overdrawn() && turns.MayReload(plan, part), "consumers must delete first")
+				}
+			}
+			require.LessOrEqual(t, len(turns), turnsMax)
+			turns.EndDrained(func(queue.PartitionID) int64 { return 0 })
+		}
+		for _, n := range reloaded {
+			require.Equal(t, segments, n)
+		}
+	})
+}
+
+// FIFO queues search endless locked backlogs, beside memory that cannot spill. The state spills a window down to two
+// segments if it may keep no messages, and leaves it alone otherwise.
+func TestSearchesGetRoomAndComeToRest(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m, turns := drawModel(t), Turns{}
+		m.fill(t, 100)
+		searchers := m.queues[:rapid.IntRange(1, min(4, len(m.queues))).Draw(t, "searchers")]
+		segment := max(queue.SegmentMessagesMax, int(m.limit/256/queue.HeaderBytes)) // fewer steps on large hosts
+		step, spills := headersOf(segment), 0
+		for changed := true; changed; {
+			changed = false
+			for i := range searchers {
+				q, plan := &searchers[i], m.decide()
+				part := Partition{ID: queue.PartitionID{Queue: q.Queue}, Resident: q.Window, Window: q.Window,
+					Segment: segment, Consumed: true, Locked: true}
+				if keep, _ := plan.Keep(part); keep.Messages == 0 && q.Window > 2*step {
+					q.Window, spills = 2*step, spills+1
+				} else if q.Window == 0 || plan.MaySearch(part) && turns.MayReload(plan, part) {
+					q.Window, q.Locked = q.Window+step, true
+				}
+				q.Memory, changed = q.Memory+q.Window-part.Window, changed || q.Window != part.Window
+			}
+			require.LessOrEqual(t, spills, 2*len(searchers), "spills and reloads undo each other")
+		}
+		end, n := m.decide(), int64(len(searchers))
+		require.LessOrEqual(t, end.Used, m.limit+min(m.limit/2, draining.overdraft)+n*step)
+		for _, q := range searchers {
+			require.True(t, end.Overdrawn() || q.Window >= min(m.limit/searchParts, draining.overdraft)/n/n)
+		}
+	})
+}
+
+// runAway lets queue 1 grow beside a steady log until it is refused, and returns its size and the room that is left.
+func runAway(t require.TestingT, disk, log int64, account string) (held, room int64) {
+	m := &model{disk: disk, queues: []queue.Holding{{Queue: 1}, {Queue: 2, Account: account, Stored: log}}}
+	for ; ; m.queues[0].Stored += disk / 500 {
+		plan := m.decide()
+		require.Empty(t, plan.Admit(Send, 2, mib, alone), "the log goes on")
+		if plan.Admit(Send, 1, mib, alone) != "" {
+			require.Contains(t, plan.Report(2).Near, uint64(1))
+			return m.queues[0].Stored, plan.facts.Disk.Room
+		}
+	}
+}
+
+func TestASteadyLogGoesOnBesideARunaway(t *testing.T) {
+	held, room := runAway(t, 578*gb, 20*gb, "")
+	require.InDelta(t, 500*gb, held, 2*gb)
+	require.InDelta(t, 58*gb, room, 2*gb)
+	rapid.Check(t, func(t *rapid.T) {
+		disk := drawSize(t, 400*mib, 2000*gb, "disk")
+		_, room := runAway(t, disk, rapid.Int64Range(0, disk*2/5).Draw(t, "log"),
+			rapid.SampledFrom([]string{"", "other"}).Draw(t, "account"))
+		require.InEpsilon(t, disk/10, room, 0.05)
+	})
+}
+
+func TestAQueueGrowsWhileAMajorityOfDisksAdmitsIt(t *testing.T) {
+	const full, near, free = 105 * gb, 113 * gb, 1000 * gb
+	for _, c := range []struct {
+		disks []int64 // of the leader and of the followers that answer
+		want  Refusal
+	}{
+		{[]int64{full, free, free}, ""}, {[]int64{free, full, free}, ""}, {[]int64{near, near, full}, ""},
+		{[]int64{free, full, full}, DiskShort}, {[]int64{full, near, free}, DiskShort}, {[]int64{free, full}, DiskShort},
+	} {
+		queues, g := []queue.Holding{{Queue: 1, Stored: 100 * gb}}, Group{Self: "0", Voters: 3, Heard: []string{"0"}}
+		leader := &model{disk: c.disks[0], queues: queues, peers: map[string]Report{}}
+		for i, disk := range c.disks[1:] {
+			g.Heard = append(g.Heard, fmt.Sprint(i+1))
+			leader.peers[g.Heard[i+1]] = (&model{disk: disk, queues: queues}).decide().Report(1)
+		}
+		require.Equal(t, c.want, leader.decide().Admit(Send, 1, 1, g), c.disks)
+		require.Empty(t, leader.decide().Admit(Send, 2, mib, g))
+	}
+}
+
+func TestASickFollowerCausesNoRefusal(t *testing.T) {
+	follower, leader := New(16*mib), New(16*mib)
+	source := follower.NewSource()
+	report(source, []queue.Holding{{Queue: 1, Memory: 40 * mib}})
+	admit := func(behind ...string) Refusal {
+		follower.Refresh()
+		leader.SetPeers(map[string]Report{"b": follower.Plan().Report(1)})
+		return leader.Plan().Admit(Send, 1, 1, Group{Behind: behind})
+	}
+	require.Equal(t, PeerFull, admit())
+	require.Empty(t, admit("b"), "it is behind")
+	source.ReportUnwritten(30 * mib)
+	require.Empty(t, admit(), "its segments wait for its disk")
+}

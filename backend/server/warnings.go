@@ -1,0 +1,118 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"chasqui/backend/budget"
+	"chasqui/node/health"
+	"chasqui/node/level/feature"
+	"chasqui/node/replication"
+)
+
+// This file tells operators that memory or disk is short, and names the largest queues.
+
+// holdersNamed is how many queues a problem names.
+const holdersNamed = 3
+
+func (s *Server) noteMemoryFull() {
+	s.host.Problems.Clear(health.MemoryLow, "")
+	s.host.Problems.Note(health.MemoryFull, "", s.describeMemory(", so the largest queues refuse sends"))
+}
+
+// Memory returns the memory that messages use, and its limit, 0 if there is none.
+func (s *Server) Memory() (used, most int64) { return s.budget.Used(), s.cfg.MaxStateBytes }
+
+// CheckMemory measures the messages of all slots, and names the largest queues if memory is short. It must be called
+// about every second. Otherwise a host may continue to refuse sends after its queues have been emptied.
+func (s *Server) CheckMemory() {
+	reloadsWait := s.measure()
+	problems, load := s.host.Problems, s.budget.Load()
+	if !load.Full() {
+		s.refused.Store(false)
+		problems.Clear(health.MemoryFull, "")
+	}
+	switch {
+	case !s.refused.Load() && !reloadsWait && s.budget.Resident() <= load.Limit/100*budget.LowPercent:
+		problems.Clear(health.MemoryLow, "") // the disk has a problem of its own if segments pile up
+	case s.refused.Load() || s.budget.Plan().AboveLimit():
+		s.noteMemoryFull()
+	case reloadsWait:
+		problems.Note(health.MemoryLow, "",
+			s.describeMemory(", so the largest queues deliver no messages from the disk until others are deleted"))
+	case load.Above(budget.LowPercent):
+		problems.Note(health.MemoryLow, "", s.describeMemory(""))
+	default:
+		problems.Clear(health.MemoryLow, "")
+	}
+}
+
+// measure brings the budget up to date, and reports whether consumers wait for memory.
+func (s *Server) measure() (reloadsWait bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, slot := range s.slots {
+		slot.UpdateSize()
+	}
+	s.budget.Refresh()
+	for _, slot := range s.slots {
+		reloadsWait = slot.FollowBudget() || reloadsWait
+	}
+	return reloadsWait
+}
+
+func (s *Server) describeMemory(effect string) string {
+	if s.budget.Limit() != s.cfg.MaxStateBytes {
+		effect = " (the --max-memory of another host)" + effect
+	}
+	return fmt.Sprintf("messages take %d of %d MiB%s%s", s.budget.Used()>>20, s.budget.Limit()>>20, effect,
+		s.describeHolders(budget.InMemory))
+}
+
+// checkDisk warns of queues that are near their shares. On a large disk that happens long before the disk is low, which
+// package replication reports.
+func (s *Server) checkDisk(report *budget.Report) {
+	const subject = "the largest queues"
+	s.largeQueues.Store(int64(len(report.Near)))
+	if s.replicas.Space().State != replication.SpaceFine || len(report.Near) == 0 {
+		s.host.Problems.Clear(health.DiskLow, subject)
+		return
+	}
+	effect := "refuse sends at their shares"
+	if s.Level() < feature.DiskShares {
+		effect = "will " + effect + " once the upgrade is complete"
+	}
+	percent := int64(0)
+	for _, share := range report.Near {
+		percent = max(percent, share.Held*100/max(1, share.Most))
+	}
+	s.host.Problems.Set(health.DiskLow, subject, fmt.Sprintf("the disk has room for %d MiB of messages, and a queue "+
+		"holds %d %% of its share. Queues %s%s", report.Room>>20, percent, effect, s.describeHolders(budget.OnDisk)))
+}
+
+// describeHolders returns sentences that continue the text of a problem, and name the largest queues.
+func (s *Server) describeHolders(r budget.Resource) string {
+	var names []string
+	const deleteFinally = `"chasqui queue delete NAME --admin --final"`
+	advice := `. To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
+	for _, h := range s.budget.Largest(r, holdersNamed) {
+		bytes := r.Of(&h)
+		size := fmt.Sprintf("%d MiB", bytes>>20)
+		if bytes < 1<<20 {
+			size = fmt.Sprintf("%d KiB", 1+bytes>>10)
+		}
+		if h.Deleted {
+			size += ", deleted"
+			advice = `. To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
+		}
+		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, h.Name, size))
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	advice += ", in the queue's account"
+	if r == budget.OnDisk {
+		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
+	}
+	return ". Largest queues: " + strings.Join(names, ", ") + advice
+}
