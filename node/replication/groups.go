@@ -28,7 +28,7 @@ const (
 	MethodQuery       rpc.Method = 8 // between state machines (query.go)
 )
 
-// Groups holds what all replicas of one process share: one connection per peer, one journal, one folder of snapshots.
+// Groups holds what all replicas of one process share: the connections to peers, one journal, one folder of snapshots.
 // Its methods may be called concurrently.
 type Groups struct {
 	// OnDamage, unless it is nil, is called instead of Host.Fail if a replica that has waited for the other members
@@ -40,6 +40,7 @@ type Groups struct {
 	journal         *wal.Journal
 	dir             string
 	snapshotLimiter *rateLimiter // limits the snapshot I/O of all groups
+	copies          *copies
 	clocks          *memberClocks
 	processID       uint64 // random; detects a second process that runs as the same host
 	// snapshotPermit is a semaphore of size 1. The groups write their snapshots one at a time, so the disk does not need
@@ -76,6 +77,7 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
+	n.copies = newCopies(host.Clock, client.SeparateCounted(), journal.Stats)
 	n.links = links{groups: n, peers: make(map[string]*link)}
 	journal.SetSpaceProvider(n.space.releaseReserve) // on a full disk the journal may take the reserved space
 	n.tasks.Go("room on the disk", n.space.run)      // monitors free space
@@ -213,6 +215,7 @@ func (n *Groups) Close() {
 	n.tasks.Stop()
 	all := n.allReplicas()
 	n.host.Tasks.Each("stop a replica", len(all), func(i int) { all[i].Close() }) // each may wait for an entry
+	n.copies.client.Close()
 }
 
 func (n *Groups) address(cfg *Config, id string) (string, error) {

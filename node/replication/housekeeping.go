@@ -231,13 +231,18 @@ type rateLimiter struct {
 // take waits until n bytes may be written or read. It does not wait if there were none for a while. It returns
 // errAbandoned if stop is closed.
 func (p *rateLimiter) take(n int, stop <-chan struct{}) error {
+	return p.takeAt(snapshotBytesPerSecond, n, stop)
+}
+
+// takeAt is take at another rate.
+func (p *rateLimiter) takeAt(bytesPerSecond int64, n int, stop <-chan struct{}) error {
 	p.mu.Lock()
 	now := p.clock.Now()
 	if p.free.Before(now) {
 		p.free = now
 	}
 	wait := p.free.Sub(now)
-	p.free = p.free.Add(time.Duration(n) * time.Second / snapshotBytesPerSecond)
+	p.free = p.free.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
 	p.mu.Unlock()
 	if wait <= 0 {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,6 +34,8 @@ const (
 	// one. Earlier programs do not: they wait for one answer, and only to the last chunk.
 	chunkAsks = 4
 
+	// An idle host sends farChunkBytes in each round trip to a far follower, while a chunk takes less than farChunkTime.
+	farChunkBytes, farChunkTime = 3 << 20, 100 * time.Millisecond
 	// snapshotChunkTimeout bounds the storing of one chunk.
 	snapshotChunkTimeout = 10 * time.Second
 	// snapshotLastTimeout is how long the receiver of a whole snapshot may get no further with it.
@@ -49,6 +52,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 	data io.Reader) error {
 	transfer := t.groups.host.Random.Uint64()
 	chunk := make([]byte, snapshotChunkBytes)
+	far := t.progress()[MemberName(id)].roundTrip >= farRoundTrip
 	var offset uint64
 	for f := byte(chunkFirst | chunkAsks); t.running.Err() == nil; f &^= chunkFirst {
 		n, timeout := 0, snapshotLastTimeout
@@ -64,7 +68,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 				timeout = snapshotChunkTimeout
 			}
 		}
-		e := encoder{b: make([]byte, 0, n+256)}
+		e := encoder{b: make([]byte, 0, 256)}
 		e.u32(t.replicaNumber(id))
 		e.u64(transfer)
 		e.u64(offset)
@@ -72,8 +76,10 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 		if f&chunkFirst != 0 {
 			e.installHeader(req)
 		}
-		e.bytes(chunk[:n])
-		answer, err := t.call(id, MethodSnapshot, timeout, e.b)
+		e.u32(uint32(n))
+		t.groups.copies.pace(n, t.running.Done())
+		began := t.groups.host.Clock.Now()
+		answer, err := t.callParts(id, MethodSnapshot, timeout, rpc.Part{Data: e.b}, rpc.Part{Data: chunk[:n]})
 		if err != nil {
 			return fmt.Errorf("send snapshot chunk at %d to %s: %w", offset, id, err)
 		}
@@ -83,6 +89,11 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 			return d.end()
 		}
 		offset += uint64(n)
+		size := snapshotChunkBytes
+		if far && t.groups.copies.limit() == 0 && node.Since(t.groups.host.Clock, began) < farChunkTime {
+			size = farChunkBytes
+		}
+		chunk = slices.Grow(chunk[:0], size)[:size]
 	}
 	return fmt.Errorf("send snapshot to %s: %w", id, ErrClosed)
 }

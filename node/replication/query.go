@@ -232,7 +232,7 @@ func (r *Replica) QueryPeer(ctx context.Context, of MemberName, question []byte)
 	e.u32(of.NumberIn(r.cfg.GroupID))
 	e.bytes([]byte(r.name))
 	e.bytes(question)
-	answer, err := r.groups.client.CallWithin(ctx, askTimeout, address, MethodQuery, e.b)
+	answer, err := r.groups.copies.client.CallWithin(ctx, askTimeout, address, MethodQuery, e.b)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", of, err)
 	}
@@ -262,7 +262,8 @@ func (n *Groups) handleQuery(call *rpc.Call) {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()})
 		return
 	}
-	call.Reply(answer)
+	n.copies.pace(len(answer), call.Context().Done())
+	call.ReplyWhenRoom(func() []byte { return answer })
 }
 
 // prepareInstall lets the state machine fetch the data that another member's snapshot only refers to. Until it has

@@ -63,7 +63,11 @@ func (t *transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req 
 			return err
 		}
 		t.log.Error("failed to install snapshot", "peer", id, "error", err)
+		began := t.groups.host.Clock.Now()
 		err = t.sendNewestSnapshot(id, *req, resp)
+		if node.Since(t.groups.host.Clock, began) > snapshotPauseMax { // the follower prepares, and may soon be done
+			pause = retryPauseMin
+		}
 	}
 }
 

@@ -92,7 +92,7 @@ func (k *snapshotSink) makeRoom() error {
 }
 
 func (k *snapshotSink) writeBlock() error {
-	if err := k.store.pace.take(len(k.block), k.store.closed); err != nil {
+	if err := k.store.awaitPace(len(k.block)); err != nil {
 		return err
 	}
 	if _, err := k.file.WriteAt(k.block, k.offset); err != nil {

@@ -21,11 +21,13 @@ import (
 // snapshotStore keeps a group's snapshots as files. A snapshot counts only after it was written to a temporary name,
 // synced, read back and verified, renamed, and the folder synced; only then does raft compact the log behind it.
 type snapshotStore struct {
-	host   node.Host
-	dir    string
-	pace   *rateLimiter
-	room   *reserveFile  // empty unless the host keeps one
-	closed chan struct{} // closed by abandon
+	host node.Host
+	dir  string
+	pace *rateLimiter
+	// hurries, unless it is nil, reports whether the snapshot that is being written ignores pace.
+	hurries func() bool
+	room    *reserveFile  // empty unless the host keeps one
+	closed  chan struct{} // closed by abandon
 	// flushLog, if set, makes the log durable: a crash must not leave a snapshot and a log that ends before it.
 	flushLog func() error
 	// made, if set, is called with the configuration in a snapshot that is complete.
@@ -288,6 +290,13 @@ func (s *snapshotStore) keepNewest() error {
 	return s.remove(metas[1:])
 }
 
+func (s *snapshotStore) awaitPace(bytes int) error {
+	if s.hurries != nil && s.hurries() && !s.abandoned() {
+		return nil
+	}
+	return s.pace.take(bytes, s.closed)
+}
+
 // verify reads a file back. The log behind the snapshot is about to be removed, so the snapshot must be readable.
 func (s *snapshotStore) verify(id string, file node.File) error {
 	meta, offset, err := readSnapshotHeader(file)
@@ -296,7 +305,7 @@ func (s *snapshotStore) verify(id string, file node.File) error {
 	}
 	r := &snapshotReader{store: s, file: file, offset: offset, total: meta.Size}
 	for err == nil {
-		if err = s.pace.take(snapshotChunkBytes, s.closed); err == nil {
+		if err = s.awaitPace(snapshotChunkBytes); err == nil {
 			err = r.next()
 		}
 	}

@@ -302,7 +302,11 @@ func (t *transport) callParts(id raft.ServerID, method rpc.Method, timeout time.
 	if err != nil {
 		return nil, err
 	}
-	return t.groups.client.CallWhile(t.groups.host.Tasks.Context(), t.running.Done(), timeout, address, method, body...)
+	client := t.groups.client
+	if method == MethodSnapshot {
+		client = t.groups.copies.client
+	}
+	return client.CallWhile(t.groups.host.Tasks.Context(), t.running.Done(), timeout, address, method, body...)
 }
 
 // deliver passes a message to raft's main loop and waits for the response. The channel is unbuffered, so a message

@@ -24,7 +24,7 @@ type Client struct {
 	tasks  *node.Tasks
 	// waiters holds *waiter for reuse. Clients do not share it, because a channel belongs to one synctest bubble.
 	waiters sync.Pool
-	numbers numbers
+	numbers *numbers
 	detour  *detour // nil without SetDetour
 
 	mu     sync.Mutex // guards all below; never taken while a link's mu is held
@@ -37,7 +37,8 @@ func NewClient(host node.Host, config Config) *Client {
 	if err := config.Validate(); err != nil {
 		panic(err)
 	}
-	return &Client{host: host, config: config, tasks: host.Tasks.Group(), peers: map[string]*peer{}}
+	return &Client{host: host, config: config, tasks: host.Tasks.Group(), peers: map[string]*peer{},
+		numbers: new(numbers)}
 }
 
 // Call sends a request and waits for its response or for ctx. body is not retained. The slice returned belongs to the

@@ -77,6 +77,13 @@ func (c *Client) Heard(address string) (reads uint64) {
 // Separate returns a client with the same host and limits, and with connections of its own. The caller must close it.
 func (c *Client) Separate() *Client { return NewClient(c.host, c.config) }
 
+// SeparateCounted is like Separate, but the calls of the new client count in the metrics of c.
+func (c *Client) SeparateCounted() *Client {
+	separate := c.Separate()
+	separate.numbers = c.numbers
+	return separate
+}
+
 // Drop closes the connection to address, if there is one, and forgets everything about the address. Its calls fail with
 // ErrUnknown or ErrNotSent. A later call dials at once.
 func (c *Client) Drop(address string) {
