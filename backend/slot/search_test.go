@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"flag"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -15,42 +15,53 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/backend/budget"
 	"chasqui/backend/queue"
-	"chasqui/node/level"
+	"chasqui/backend/segmentstore"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 	"chasqui/node/replication"
-	"chasqui/node/rpc"
-	"chasqui/node/wal"
 )
 
 // The search runs three replicas of a slot on small disks, in virtual time. In each round one host has drawn faults
-// while the backlog turns over. Then each copy must become whole. In the end all acknowledged bodies must arrive, and
-// their space must return. A seed fixes the steps, but Go orders simultaneous events at random.
+// while the backlog turns over, and a second host may get damaged files. Then each copy must become whole. In the end
+// all acknowledged bodies must arrive, and their space must return. A seed fixes the steps, but Go orders simultaneous
+// events at random.
 //
 //	go test ./backend/slot -run 'TestSearch$' -timeout 0 -search.first 5000 -search.for 10m
 var (
 	searchFirst = flag.Uint64("search.first", 1, "the first seed of the search")
-	searchFor   = flag.Duration("search.for", 0, "how long to search; by default a few seeds run")
+	searchFor   = flag.Duration("search.for", 0, "how long to search; by default the seeds of the gate run")
 	searchLog   = flag.Bool("search.log", false, "print the logs of the hosts")
 )
 
 const (
-	searchSeeds, searchRounds = 6, 2
-	searchDisk, searchBody    = 32 << 20, 32 << 10
+	searchRounds           = 2
+	searchDisk, searchBody = 32 << 20, 32 << 10
 	// searchReserves is added for the journal and the reserves, which are a small part of a real disk.
 	searchReserves = 6 << 20
-	// searchPatience bounds each wait, in virtual time.
-	searchPatience = 2 * time.Minute
+	// searchPatience bounds each wait, and searchStep lies between two looks at the hosts, in virtual time.
+	searchPatience, searchStep = 2 * time.Minute, 500 * time.Millisecond
 )
 
+// gateSeeds find the planted bugs that name TestSearch.
+var gateSeeds = []uint64{3, 6, 7, 11, 270185}
+
 func TestSearch(t *testing.T) {
-	began, runs := time.Now(), uint64(0)
-	for ; time.Since(began) < *searchFor || *searchFor == 0 && runs < searchSeeds; runs++ {
-		t.Run(fmt.Sprint(*searchFirst+runs), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { startSearch(t, *searchFirst+runs).run() })
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // runs repeat themselves better
+	try := func(seed uint64) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { startSearch(t, seed).run() })
 		})
+	}
+	if *searchFor == 0 {
+		for _, seed := range gateSeeds {
+			try(seed)
+		}
+		return
+	}
+	began, runs := time.Now(), uint64(0)
+	for ; time.Since(began) < *searchFor && !t.Failed(); runs++ {
+		try(*searchFirst + runs)
 	}
 	t.Logf("%d runs from seed %d in %s", runs, *searchFirst, time.Since(began))
 }
@@ -60,10 +71,10 @@ func TestASmallDiskCatchesUpOnceTheBacklogFits(t *testing.T) {
 		r := startSearch(t, 1)
 		r.hosts[2].disk.SetCapacity(searchDisk / 2)
 		r.sendUpTo(searchDisk / searchBody / 2)
-		require.True(t, r.isIncomplete(r.hosts[2]))
+		require.False(t, r.isWhole(&r.hosts[2]))
 		r.consumeDownTo(0)
 		r.sendUpTo(50)
-		r.await("the copy becomes whole", func() bool { return !r.isIncomplete(r.hosts[2]) })
+		r.awaitWhole(2)
 	})
 }
 
@@ -74,12 +85,6 @@ type search struct {
 	hosts   [3]searchHost
 	sent    uint64
 	waiting map[uint64]bool // the numbers of the messages that were acknowledged, and not yet received
-}
-
-type searchHost struct {
-	*Slot
-	disk *memdisk.Disk
-	stop func() // nil while the host is down
 }
 
 func startSearch(t *testing.T, seed uint64) *search {
@@ -98,21 +103,28 @@ func (r *search) run() {
 	backlog := searchDisk / searchBody * percent / 100
 	r.t.Logf("the backlog takes %d %% of each disk", percent)
 	r.sendUpTo(backlog)
-	for range searchRounds {
-		victim := r.random.IntN(len(r.hosts))
-		for range 2 + r.random.IntN(3) {
-			r.harm(victim)
-			if r.random.IntN(2) == 0 {
-				left := backlog * r.random.IntN(3) / 3
-				r.t.Logf("the backlog turns over, except for %d messages", left)
-				r.consumeDownTo(left)
-				time.Sleep(sweepInterval)
-				r.sendUpTo(backlog)
+	for round := 1; round <= searchRounds; round++ {
+		order := r.random.Perm(len(r.hosts))
+		victim, second, intact := order[0], order[1], order[2]
+		faults := [][]string{absences, hostFaults}[r.random.IntN(2)]
+		for range 1 + r.random.IntN(3) {
+			r.harm(victim, faults)
+			faults = hostFaults
+			if r.random.IntN(3) > 0 {
+				r.turnOver(backlog, backlog*[]int{0, 10, 33, 66, 95}[r.random.IntN(5)]/100)
 			}
-			time.Sleep(time.Duration(r.random.Int64N(int64(2 * sweepInterval))))
+			r.sleep(time.Duration(r.random.Int64N(int64(sweepInterval))))
+		}
+		if r.random.IntN(2) == 0 {
+			r.awaitWhole(intact)
+			faults = []string{losesFile, rottenFile}
+			if round == searchRounds { // a host cannot start without a snapshot
+				faults = append(faults, rottenSnapshots)
+			}
+			r.harm(second, faults)
 		}
 		r.start(victim)
-		r.await("each copy becomes whole", func() bool { return !slices.ContainsFunc(r.hosts[:], r.isIncomplete) })
+		r.awaitWhole(intact, victim, second)
 	}
 	r.consumeDownTo(0)
 	r.await("the space returns", func() bool {
@@ -120,97 +132,81 @@ func (r *search) run() {
 	})
 }
 
-func (r *search) harm(i int) {
+func (r *search) turnOver(backlog, left int) {
+	r.t.Logf("the backlog turns over, except for %d messages", left)
+	r.consumeDownTo(left)
+	r.sendUpTo(backlog)
+}
+
+func (r *search) awaitWhole(hosts ...int) {
+	for _, i := range hosts {
+		h := &r.hosts[i]
+		r.await("each copy becomes whole", func() bool { return r.isWhole(h) })
+		h.damaged = false
+		h.disk.SetFault(nil)
+	}
+}
+
+// isWhole reports whether a host follows its leader, and would have all segments after a power cut.
+func (r *search) isWhole(h *searchHost) bool {
+	applied := r.leader().replica.Applied()
 	synctest.Wait()
-	h := &r.hosts[i]
-	fault := []string{"stops", "loses power", "restarts", "loses a file", "has a rotten file"}[r.random.IntN(5)]
-	r.t.Logf("host %d %s", i, fault)
-	files := h.filesOf(r.t, ".runs")
-	switch at := r.random.Int(); {
-	case fault == "stops":
-		r.stop(i)
-	case fault == "loses power":
-		left := h.disk.Crash(rand.New(rand.NewPCG(uint64(at), 0)))
-		r.stop(i)
-		h.disk, h.host.Disk = left, left
-	case fault == "restarts":
-		r.stop(i)
-		r.start(i)
-	case len(files) == 0:
-	case fault == "loses a file":
-		require.NoError(r.t, h.disk.Remove(files[at%len(files)]))
-	default:
-		file, err := h.disk.Open(files[at%len(files)])
-		require.NoError(r.t, err)
-		defer file.Close()
-		size, err := file.Size()
-		require.NoError(r.t, err)
-		for offset := int64(at % searchBody); offset < size; offset += searchBody {
-			require.NoError(r.t, h.disk.Corrupt(files[at%len(files)], offset, []byte{'#'}))
+	if h.dead.Load() || !h.replica.Ready() || h.replica.Applied() < applied || len(h.missingSegments()) > 0 {
+		return false
+	}
+	after, whole := h.host, true
+	after.Disk = h.disk.CrashLosingEverythingUnsynced()
+	durable, err := segmentstore.Open(after, h.replicas.Folder(&replication.Config{GroupID: 1}), 0)
+	require.NoError(r.t, err)
+	for segment := range h.stateSegments().All() {
+		if !durable.Complete(segment) {
+			_, _ = h.store.Get(&segment) // which stands in for the weekly scan
+			whole = false
+		}
+	}
+	return whole
+}
+
+// checkKept fails if a host without damage has lost a segment that its own state and the leader's state name.
+func (r *search) checkKept() {
+	leader := r.findLeader()
+	for i, h := range r.hosts {
+		if leader == nil || h.stop == nil || h.damaged {
+			continue
+		}
+		missing := h.missingSegments()
+		if len(missing) == 0 {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(r.t.Context(), searchStep)
+		err := leader.replica.ReadBarrier(ctx)
+		cancel()
+		for segment := range leader.stateSegments().All() {
+			if err == nil && slices.ContainsFunc(missing, func(m queue.Segment) bool { return m.ID == segment.ID }) {
+				r.t.Fatalf("broken rule: a host keeps the segments that are needed: host %d lacks %v", i, segment.ID)
+			}
 		}
 	}
 }
 
-// isIncomplete reads all segments, and so also stands in for the weekly scan.
-func (r *search) isIncomplete(h searchHost) (incomplete bool) {
-	if !h.replica.Ready() || h.replica.Applied() < r.leader().replica.Applied() {
-		return true
-	}
-	for segment := range h.stateSegments().All() {
-		_, err := h.store.Get(&segment)
-		incomplete = incomplete || err != nil
-	}
-	return incomplete
-}
-
-func (r *search) start(i int) {
-	h := &r.hosts[i]
-	if h.stop != nil {
-		return
-	}
-	config, journalConfig := replication.DefaultConfig(), wal.DefaultConfig()
-	config.GroupID, config.Name, config.Level = 1, "slot-0", func() int { return level.Newest }
-	config.HostID, config.Preferred, config.InitialLevel = fmt.Sprint(i), i == 0, config.Level
-	config.Members = []replication.Member{{ID: "0"}, {ID: "1"}, {ID: "2"}}
-	config.SnapshotBytes, config.TrailingBytes, journalConfig.SegmentBytes = 1<<20, 256<<10, 512<<10
-	address := func(id string) (string, bool) { return "127.0.0.1:900" + id, true }
-	host := nodetest.MemoryHost(r.t, config.HostID, &r.network)
-	h.disk.SetCapacity(searchDisk + searchReserves)
-	if host.Disk = h.disk; !*searchLog {
-		host.Log = slog.New(slog.DiscardHandler)
-	}
-	own, _ := address(config.HostID)
-	listener, err := host.Network.Listen(own)
-	require.NoError(r.t, err)
-	journal, err := wal.Open(host, "journal", journalConfig)
-	require.NoError(r.t, err)
-	server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
-	groups := replication.NewGroups(host, server, client, journal, "snapshots", address)
-	host.Tasks.Go("serve", func(context.Context) { _ = server.Serve(listener) }) // the search fails if it ends early
-	h.Slot, err = Start(host, groups, 0, config, nil, nil,
-		Backlog{ResidentMax: 8, SegmentMessages: 4, Ahead: time.Minute, FileBytes: 1 << 20, Budget: budget.New(0)})
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() { r.stop(i) }) // before the cleanup of the host, which waits for its tasks
-	h.stop = func() {
-		server.Close()
-		h.Close()
-		groups.Close()
-		client.Close()
-		require.NoError(r.t, journal.Close())
-		host.Tasks.Stop()
-	}
-}
-
-func (r *search) stop(i int) {
-	if h := &r.hosts[i]; h.stop != nil {
-		h.stop()
-		h.stop = nil
+// sleep lets time pass. Meanwhile killed hosts restart.
+func (r *search) sleep(d time.Duration) {
+	for ; d > 0; d -= searchStep {
+		time.Sleep(min(d, searchStep))
+		synctest.Wait()
+		for i := range r.hosts {
+			if h := &r.hosts[i]; h.stop != nil && h.dead.Load() {
+				r.stop(i)
+				r.start(i)
+			}
+		}
+		r.checkKept()
 	}
 }
 
 func (r *search) await(rule string, holds func() bool) {
-	for end, pause := time.Now().Add(searchPatience), 10*time.Millisecond; !holds(); pause = min(2*pause, sweepInterval) {
-		if time.Sleep(pause); time.Now().After(end) {
+	for end, pause := time.Now().Add(searchPatience), 10*time.Millisecond; !holds(); pause = min(2*pause, 4*searchStep) {
+		if r.sleep(pause); time.Now().After(end) {
 			for i, h := range r.hosts {
 				r.t.Logf("host %d has applied %d entries, and reports %v", i, h.replica.Applied(), h.host.Problems.Problems())
 			}
@@ -219,13 +215,21 @@ func (r *search) await(rule string, holds func() bool) {
 	}
 }
 
-func (r *search) leader() *Slot {
-	at := -1
+func (r *search) findLeader() *searchHost {
+	for i, h := range r.hosts {
+		if h.stop != nil && !h.dead.Load() && h.replica.IsLeader() {
+			return &r.hosts[i]
+		}
+	}
+	return nil
+}
+
+func (r *search) leader() (leader *searchHost) {
 	r.await("a host leads", func() bool {
-		at = slices.IndexFunc(r.hosts[:], func(h searchHost) bool { return h.stop != nil && h.replica.IsLeader() })
-		return at >= 0
+		leader = r.findLeader()
+		return leader != nil
 	})
-	return r.hosts[at].Slot
+	return leader
 }
 
 // do repeats a command until it is acknowledged, and returns its result with all bodies.
@@ -242,7 +246,7 @@ func (r *search) do(c queue.Command) (result *queue.Result) {
 		if err == nil {
 			result, err = leader.ReadBodies(ctx, answer.(*queue.Result))
 		}
-		return err == nil
+		return err == nil && !leader.dead.Load()
 	})
 	require.Equal(r.t, queue.OK, result.Code)
 	return result
@@ -253,7 +257,7 @@ func bodyOf(number uint64) []byte {
 }
 
 func (r *search) sendUpTo(backlog int) {
-	for ; len(r.waiting) < backlog; time.Sleep(100 * time.Millisecond) {
+	for ; len(r.waiting) < backlog; r.sleep(100 * time.Millisecond) {
 		send := queue.Command{Kind: queue.KindSend}
 		for range 4 {
 			r.sent++
