@@ -22,6 +22,8 @@ const (
 	// windowTime, and halves otherwise.
 	windowTime                = 100 * time.Millisecond
 	windowMax, windowBytesMax = 64, 4 << 20
+	// turnBytes is how much a slot copies before other slots of its host get a turn.
+	turnBytes = 64 << 20
 	// combinesMax is after how many failures a copier stops to combine damaged copies, which is expensive.
 	combinesMax = 64
 )
@@ -40,14 +42,16 @@ type copier struct {
 	others []replicas.MemberName
 	first  atomic.Int64 // the place in others of the member that gave the latest segment
 	gaps   []gap
+	window int
+	got    func(*queue.Segment, replicas.MemberName)
 }
 
-// copySegments stores those segments that this host lacks, and that the leader has not dropped. It calls progress with
-// the bytes that it has dealt with. An error means that the leader does not answer, or that the disk takes no more.
-func (s *Slot) copySegments(
-	ctx context.Context, leader replicas.MemberName, segments []queue.Segment, progress func(bytes int64),
-) ([]gap, error) {
-	c := &copier{Slot: s, leader: leader, others: s.members()}
+// copySegments stores those segments that this host lacks, and that the leader has not dropped. It calls got,
+// concurrently, for each segment that a member gives, and progress with the bytes that it has dealt with. An error
+// means that the leader does not answer, or that the disk takes no more.
+func (s *Slot) copySegments(ctx context.Context, leader replicas.MemberName, segments []queue.Segment,
+	got func(*queue.Segment, replicas.MemberName), progress func(bytes int64)) ([]gap, error) {
+	c := &copier{Slot: s, leader: leader, others: s.members(), window: 1, got: got}
 	if leader != "" && len(segments) > 0 { // a new replica knows no members, and a lagging replica may know former ones
 		if voters, err := s.askVoters(ctx, leader); err == nil {
 			c.others = append(c.others, voters...)
@@ -57,34 +61,52 @@ func (s *Slot) copySegments(
 	c.others = slices.DeleteFunc(slices.Compact(c.others), func(name replicas.MemberName) bool {
 		return name == leader || name == s.replica.Name()
 	})
-	var fetched []queue.Segment
-	for window := 1; len(segments) > 0; {
-		n := 1
-		for n < min(window, len(segments)) && sizeOf(segments[:n+1]) <= windowBytesMax {
-			n++
+	for len(segments) > 0 {
+		n := fitting(segments, turnBytes)
+		if err := s.replicas.InTurn(ctx, func() error { return c.copy(ctx, segments[:n]) }); err != nil {
+			return nil, err
 		}
+		progress(sizeOf(segments[:n]))
+		segments = segments[n:]
+	}
+	return c.gaps, nil
+}
+
+func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
+	var fetched []queue.Segment
+	for len(segments) > 0 {
+		n := fitting(segments[:min(c.window, len(segments))], windowBytesMax)
 		var due []queue.Segment
 		if sizeOf(fetched) >= storedBytes {
 			due, fetched = fetched, nil
 		}
 		var fetchErr, putErr error
-		steps := []func(){func() { putErr = s.put(due) }, func() {
-			began := s.host.Clock.Now()
+		steps := []func(){func() { putErr = c.put(due) }, func() {
+			began := c.host.Clock.Now()
 			fetched, fetchErr = c.fetchAll(ctx, fetched, segments[:n])
-			if window = min(2*n, windowMax); node.Since(s.host.Clock, began) > windowTime {
-				window = max(1, n/2)
+			if c.window = min(max(c.window, 2*n), windowMax); node.Since(c.host.Clock, began) > windowTime {
+				c.window = max(1, n/2)
 			}
 		}}
-		s.tasks.Each("copy stored messages", len(steps), func(i int) { steps[i]() })
+		c.tasks.Each("copy stored messages", len(steps), func(i int) { steps[i]() })
 		if err := cmp.Or(ctx.Err(), putErr); err != nil {
-			return nil, err
+			return err
 		} else if fetchErr != nil {
-			return nil, errors.Join(fetchErr, s.put(fetched))
+			return errors.Join(fetchErr, c.put(fetched))
 		}
-		progress(sizeOf(segments[:n]))
 		segments = segments[n:]
 	}
-	return c.gaps, s.put(fetched)
+	return c.put(fetched)
+}
+
+// fitting returns how many of the first segments fit into so many bytes, but at least 1.
+func fitting(segments []queue.Segment, bytes int) int {
+	for i := range segments {
+		if bytes -= segments[i].Size; bytes < 0 {
+			return max(1, i)
+		}
+	}
+	return len(segments)
 }
 
 func sizeOf(segments []queue.Segment) (bytes int64) {
@@ -119,6 +141,9 @@ func (c *copier) fetchOne(ctx context.Context, segment queue.Segment) ([]byte, *
 	var silence error
 	if c.leader != "" {
 		records, err := c.ask(ctx, c.leader, &segment)
+		if records != nil {
+			c.got(&segment, c.leader)
+		}
 		if err == nil {
 			return records, nil, nil
 		} else if !isRefusal(err) {
@@ -131,6 +156,7 @@ func (c *copier) fetchOne(ctx context.Context, segment queue.Segment) ([]byte, *
 		records, err := c.ask(ctx, c.others[at], &segment)
 		if records != nil {
 			c.first.Store(int64(at))
+			c.got(&segment, c.others[at])
 			return records, nil, nil
 		}
 		left.everywhere = left.everywhere && (err == nil || isRefusal(err))

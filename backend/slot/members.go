@@ -15,6 +15,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
+	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
 
@@ -54,8 +55,9 @@ type prefetch struct {
 	err   error         // of the latest search
 	// wanted has the segments that the latest search has listed. They are of no use once the log has brought this
 	// replica beyond offered, the newest snapshot that a member has wanted to send.
-	wanted  []queue.Segment
-	offered uint64
+	wanted   []queue.Segment
+	offered  uint64
+	restored bool // a snapshot was restored after that search
 }
 
 // answer answers another replica.
@@ -262,7 +264,7 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 		return 0, err
 	}
 	s.prefetch.mu.Lock()
-	s.prefetch.index, s.prefetch.wanted = 0, all
+	s.prefetch.index, s.prefetch.wanted, s.prefetch.restored = 0, all, false
 	s.prefetch.mu.Unlock()
 	s.store.AwaitSweep() // the next sweep keeps them
 	// A segment that the own state has stored is durable. Any other may be the torn write of an earlier process.
@@ -276,7 +278,7 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 			missing = append(missing, segment)
 		}
 	}
-	gaps, err := s.copySegments(ctx, from, missing, func(int64) {})
+	gaps, err := s.copySegments(ctx, from, missing, func(*queue.Segment, replicas.MemberName) {}, func(int64) {})
 	if err != nil || len(gaps) == 0 {
 		return index, err
 	}
@@ -317,12 +319,15 @@ func (s *Slot) listSegments(
 }
 
 // wanted returns the segments that the state does not name yet, and that must stay for an install. They also outlast
-// a failed attempt, or a host with little room would copy them again and again.
+// a failed attempt, or a host with little room would copy them again and again. After the install they stay
+// until the replica has caught up, if there is room, because the log would store the later ones again.
 func (s *Slot) wanted() []queue.Segment {
 	g, applied := &s.prefetch, s.replica.Applied()
+	replays := !s.replica.Ready() && s.replicas.Space().State == replication.SpaceFine
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.done == nil && (applied > g.offered || node.Since(s.host.Clock, g.at) >= prefetchKeep) {
+	used := (g.restored || applied > g.offered) && !replays
+	if g.done == nil && (used || node.Since(s.host.Clock, g.at) >= prefetchKeep) {
 		g.index, g.wanted = 0, nil
 	}
 	return g.wanted
@@ -332,7 +337,5 @@ func (s *Slot) wanted() []queue.Segment {
 func (s *Slot) afterRestore() {
 	s.prefetch.mu.Lock()
 	defer s.prefetch.mu.Unlock()
-	if s.prefetch.index = 0; s.prefetch.done == nil {
-		s.prefetch.wanted = nil
-	}
+	s.prefetch.index, s.prefetch.restored = 0, s.prefetch.done == nil
 }

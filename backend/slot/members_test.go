@@ -184,7 +184,8 @@ func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
 		_, err := follower.store.Get(&runs[i])
 		require.ErrorIs(t, err, segmentstore.ErrMissing)
 	}
-	lost, err := follower.copySegments(t.Context(), leader.replica.Name(), runs, func(int64) {})
+	lost, err := follower.copySegments(t.Context(), leader.replica.Name(), runs,
+		follower.noteFetched, func(int64) {})
 	require.NoError(t, err)
 	require.Empty(t, lost)
 	for i := range runs {

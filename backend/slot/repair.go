@@ -19,6 +19,8 @@ const (
 	readyPoll = 100 * time.Millisecond
 	// searchPause lies between two steps of a search for damage, which leaves the disk time for clients.
 	searchPause = 100 * time.Millisecond
+	// A repair of up to loggedMax segments, about one file, logs where each came from.
+	loggedMax = 512
 )
 
 // scanSegments looks for damaged segments until ctx ends.
@@ -93,7 +95,11 @@ func (s *Slot) repair(ctx context.Context) {
 	if news {
 		report(left, ", which come from other hosts")
 	}
-	gaps, err := s.copySegments(ctx, leader, missing, func(bytes int64) {
+	got := s.noteFetched
+	if len(missing) > loggedMax {
+		got = func(*queue.Segment, replicas.MemberName) { s.fetched.Add(1) }
+	}
+	gaps, err := s.copySegments(ctx, leader, missing, got, func(bytes int64) {
 		if done, left = done+bytes, left-bytes; news {
 			rest := time.Duration(float64(node.Since(s.host.Clock, began)) * float64(left) / float64(max(1, done)))
 			report(left, fmt.Sprint(", which come from other hosts within about ", rest.Truncate(time.Second)+time.Second))
@@ -106,7 +112,6 @@ func (s *Slot) repair(ctx context.Context) {
 		}
 	}
 	if copied > 0 {
-		s.fetched.Add(uint64(copied))
 		s.host.Log.Info("repaired stored messages with the copies of other hosts", "slot", s.number, "runs", copied)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -105,6 +106,25 @@ func TestAnInstallReadsNoSegmentThatTheReplicaHasStored(t *testing.T) {
 	slots, _ := startOn(t, disks, noTrailingLog)
 	require.Eventually(t, slots[behind].replica.Ready, time.Minute, time.Millisecond)
 	require.Less(t, int(reads.Load()), slots[behind].store.Len()/2)
+}
+
+func TestPrefetchedSegmentsStayUntilTheReplicaHasCaughtUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startSearch(t, 1)
+		for i := range r.hosts {
+			r.stop(i)
+		}
+		r.start(0)
+		h := r.hosts[0]
+		h.prefetch.mu.Lock()
+		h.prefetch.wanted, h.prefetch.offered, h.prefetch.at = make([]queue.Segment, 1), 1000, time.Now()
+		h.prefetch.mu.Unlock()
+		h.afterRestore()
+		require.NotEmpty(t, h.wanted())
+		r.start(1)
+		r.awaitWhole(0)
+		require.Empty(t, h.wanted())
+	})
 }
 
 func TestAReplicaThatIsBehindFreesOnlyWhatAWholeLeaderHasDropped(t *testing.T) {
