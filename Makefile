@@ -18,7 +18,7 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 .DEFAULT_GOAL := help
-.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs bin/peers bin/bench bin/sim
+.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -224,13 +224,20 @@ bin/.npm/node_modules/fauxqs:
 bin/peers:
 	cd chaos/peers && go build -o ../../bin/peers . && go build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
 
-# RabbitMQ is measured where Debian's package rabbitmq-server is installed.
+# RabbitMQ is measured where Debian's package rabbitmq-server is installed. "make recovery" also takes
+# RABBITMQ, the path of another rabbitmq-server.
 peers: build bin/peers bin/.npm/node_modules/fauxqs ## measure this version and other message queues in turns: ROUNDS=3 ONLY="one by one"
 	$(call measure,bin/peers,3)
 
 backlogs: build $(if $(PEERS),bin/peers,bin/bench) ## check backlogs of all shapes on three hosts: SHAPES=plain,delayed FACTORS=2,20 MEMORY=16 DELAY=90s PEERS=1
 	$(if $(PEERS),bin/peers --backlogs,bin/bench backlogs) $(if $(SHAPES),--shapes $(SHAPES)) \
 		$(if $(FACTORS),--factors $(FACTORS)) $(if $(MEMORY),--max-memory $(MEMORY)) $(if $(DELAY),--delay $(DELAY))
+
+recovery: ROUND_TRIP ?= 5ms
+recovery: STEADY ?= 10s
+recovery: build $(if $(PEERS),bin/peers,bin/bench) ## measure the time back to three whole copies: MEGABYTES=500,5000 ONLY="lost disk" ROUNDS=1 PEERS=1
+	$(call measure,$(if $(PEERS),bin/peers --recovery,bin/bench recovery),1) $(if $(MEGABYTES),--megabytes $(MEGABYTES)) \
+		$(if $(RABBITMQ),--rabbitmq $(RABBITMQ))
 
 queues: build bin/bench ## make a million queues, use some, and measure that: make queues COUNT=100000
 	bin/bench queues --count $(or $(COUNT),1000000)

@@ -2,7 +2,10 @@ package bench
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 
 	"chasqui/chaos/load"
 	"chasqui/chaos/procs"
@@ -40,6 +43,36 @@ type chasqui struct {
 	*SQS
 	*procs.Machines
 }
+
+func (c chasqui) victim() string { return c.Names[machines-1] }
+
+// Kill implements Recoverer.
+func (c chasqui) Kill() { _ = c.Process(c.victim()).End(syscall.SIGKILL) } // which returns no error
+
+// Folder implements Recoverer.
+func (c chasqui) Folder() string { return c.Data(c.victim()) }
+
+// LoseDisk implements Recoverer. The host keeps its keys.
+func (c chasqui) LoseDisk() error {
+	files, err := os.ReadDir(c.Folder())
+	for _, file := range files {
+		if !strings.HasPrefix(file.Name(), "host-key") {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(c.Folder(), file.Name())))
+		}
+	}
+	return err
+}
+
+// Return implements Recoverer.
+func (c chasqui) Return(lostDisk bool) error {
+	if lostDisk {
+		return c.Start(c.victim(), "--rejoin")
+	}
+	return c.Start(c.victim())
+}
+
+// CheckWhole implements Recoverer.
+func (c chasqui) CheckWhole(string) error { return c.AwaitReady(c.victim()) }
 
 // SQS is the part of a Service that all services with the API of SQS have in common.
 type SQS struct {

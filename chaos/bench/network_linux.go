@@ -77,6 +77,9 @@ func (n *slowNetwork) delay(address string) error {
 	return ip("rule add priority 1 iif lo sport "+port+" lookup 7", "rule add priority 1 iif lo dport "+port+" lookup 7")
 }
 
+// endDelays undoes all calls of delay.
+func (n *slowNetwork) endDelays() error { return ip("rule flush table 7") }
+
 // relay runs until the process ends.
 func (n *slowNetwork) relay(delay time.Duration) {
 	type packet struct {

@@ -15,3 +15,5 @@ var errNoNetwork = errors.New("--round-trip needs Linux")
 func newSlowNetwork(time.Duration) (*slowNetwork, error)          { return nil, errNoNetwork }
 func (*slowNetwork) delay(string) error                           { return errNoNetwork }
 func (*slowNetwork) probe(context.Context) (time.Duration, error) { return 0, errNoNetwork }
+
+func (*slowNetwork) endDelays() error { return nil }

@@ -36,7 +36,9 @@ func Steady(ctx context.Context, every, duration time.Duration, senders, receive
 					continue
 				}
 				due := sends.start.Add(after)
-				pause(ctx, time.Until(due))
+				if pause(ctx, time.Until(due)); ctx.Err() != nil {
+					return
+				}
 				if messages, err := client.Send(due); err != nil {
 					sends.failed(err)
 				} else {

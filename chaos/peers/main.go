@@ -33,6 +33,9 @@ func run() error {
 
 		Backlogs bool           `help:"Measure the shapes of backlogs instead."`
 		Backlog  bench.Backlogs `embed:"" group:"With --backlogs"`
+
+		Recovery bool           `help:"Measure the time back to three whole copies instead."`
+		Sizes    bench.Recovery `embed:"" group:"With --recovery"`
 	}
 	const description = "Give chasqui and other message queues the same work in turns."
 	kong.Parse(&o, kong.Name("peers"), kong.Description(description))
@@ -60,7 +63,7 @@ func run() error {
 		{"fauxqs", o.Fauxqs, startFauxqs, false},
 		{"a server that does nothing", self, startNothing, false},
 	} {
-		if o.Backlogs && !peer.durable {
+		if (o.Backlogs || o.Recovery) && !peer.durable {
 			continue
 		}
 		program, err := filepath.Abs(peer.program)
@@ -83,6 +86,9 @@ func run() error {
 	}
 	if o.Backlogs {
 		return bench.MeasureBacklogs(ctx, o.Backlog, o.Chasqui, systems[1:], os.Stdout)
+	}
+	if o.Recovery {
+		return bench.MeasureRecovery(ctx, o.Options, o.Sizes, systems, os.Stdout)
 	}
 	return bench.Run(ctx, o.Options, systems, os.Stdout, os.Stderr)
 }

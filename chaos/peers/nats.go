@@ -86,6 +86,28 @@ func (j *jetStream) CreateQueue(name string) error {
 	return err
 }
 
+// Folder implements bench.Recoverer.
+func (j *jetStream) Folder() string { return filepath.Join(j.dir, fmt.Sprint(hosts-1)) }
+
+// LoseDisk implements bench.Recoverer.
+func (j *jetStream) LoseDisk() error { return os.RemoveAll(j.Folder()) }
+
+// CheckWhole implements bench.Recoverer.
+func (j *jetStream) CheckWhole(queue string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	stream, err := j.admin.Stream(ctx, queue)
+	if err != nil {
+		return err
+	}
+	for _, replica := range stream.CachedInfo().Cluster.Replicas {
+		if !replica.Current || replica.Lag > 0 {
+			return fmt.Errorf("%s is behind", replica.Name)
+		}
+	}
+	return nil
+}
+
 // Connect implements bench.Service.
 func (j *jetStream) Connect(queue string, number, batch, bodyBytes int) (load.Client, error) {
 	connection, err := nats.Connect(j.addresses[number%hosts])

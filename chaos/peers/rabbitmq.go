@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -34,14 +36,6 @@ func startRabbitMQ(program string, s *servers) (bench.Service, error) {
 		_, port, _ := net.SplitHostPort(free[number]) // which has one
 		return port
 	}
-	config := filepath.Join(s.dir, "rabbitmq.conf")
-	text := "cluster_formation.peer_discovery_backend = classic_config\n"
-	for i := range hosts {
-		text += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = %s\n", i+1, rabbitNode(i))
-	}
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		return nil, err
-	}
 	// The port mapper helps the nodes to find each other. If they started it, it would outlive them.
 	environment := []string{"HOME=" + s.dir, "ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT=" + port(2*hosts)}
 	if err := s.start(environment, "epmd"); err != nil {
@@ -49,8 +43,14 @@ func startRabbitMQ(program string, s *servers) (bench.Service, error) {
 	}
 	s.internal = free[hosts : 2*hosts]
 	r := &rabbitMQ{servers: s, addresses: free[:hosts]}
+	text := "cluster_formation.peer_discovery_backend = classic_config\n"
 	for i := range hosts {
 		data := filepath.Join(s.dir, rabbitNode(i))
+		config := data + ".conf" // without later nodes, for which RabbitMQ 4 would wait
+		text += fmt.Sprintf("cluster_formation.classic_config.nodes.%d = %s\n", i+1, rabbitNode(i))
+		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+			return nil, err
+		}
 		err := s.start(append(environment,
 			"RUNNING_UNDER_SYSTEMD=true",     // so that the node replaces the script
 			"RABBITMQ_SCHEDULER_BIND_TYPE=u", // because the nodes share processors
@@ -63,17 +63,59 @@ func startRabbitMQ(program string, s *servers) (bench.Service, error) {
 			return nil, err
 		}
 		// Each node joins those before it.
-		if err := s.awaitReady(func() error {
-			connection, err := r.dial(i)
-			if err != nil {
-				return err
-			}
-			return connection.Close()
-		}); err != nil {
+		if err := r.awaitNode(i); err != nil {
 			return nil, err
 		}
 	}
 	return r, nil
+}
+
+func (r *rabbitMQ) awaitNode(number int) error {
+	return r.awaitReady(func() error {
+		connection, err := r.dial(number)
+		if err != nil {
+			return err
+		}
+		return connection.Close()
+	})
+}
+
+// tool runs a tool of RabbitMQ against the first node.
+func (r *rabbitMQ) tool(name string, words ...string) ([]byte, error) {
+	c := exec.Command(filepath.Join(filepath.Dir(r.command[0]), name), append(words, "-q", "-n", rabbitNode(0))...)
+	c.Env = append(os.Environ(), r.environment...)
+	output, err := c.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s: %w: %s%s", c, err, output, exit.Stderr)
+	}
+	return output, err
+}
+
+// Folder implements bench.Recoverer.
+func (r *rabbitMQ) Folder() string { return filepath.Join(r.dir, rabbitNode(hosts-1)) }
+
+// LoseDisk implements bench.Recoverer. The cluster must forget a node before the node returns empty.
+func (r *rabbitMQ) LoseDisk() error {
+	_, err := r.tool("rabbitmqctl", "forget_cluster_node", rabbitNode(hosts-1))
+	return errors.Join(err, os.RemoveAll(r.Folder()))
+}
+
+// Return implements bench.Recoverer.
+func (r *rabbitMQ) Return(lostDisk bool) error {
+	if err := errors.Join(r.servers.Return(lostDisk), r.awaitNode(hosts-1)); err != nil {
+		return err
+	}
+	_, err := r.tool("rabbitmq-queues", "grow", rabbitNode(hosts-1), "all")
+	return err
+}
+
+// CheckWhole implements bench.Recoverer. A new member becomes a voter when it has caught up.
+func (r *rabbitMQ) CheckWhole(queue string) error {
+	status, err := r.tool("rabbitmq-queues", "quorum_status", queue, "--formatter", "json")
+	if err == nil && bytes.Count(status, []byte(`"voter"`)) < hosts {
+		err = fmt.Errorf("a member does not vote yet: %s", status)
+	}
+	return err
 }
 
 func rabbitNode(number int) string { return fmt.Sprintf("peer%d@localhost", number) }

@@ -27,6 +27,8 @@ type servers struct {
 	dir      string // for their data and logs
 	running  []*procs.Process
 	internal []string
+	// environment and command are those of the latest process.
+	environment, command []string
 }
 
 // addresses returns free addresses of 127.0.0.1.
@@ -44,6 +46,7 @@ func addresses(count int) ([]string, error) {
 
 // start starts a process with further environment variables.
 func (s *servers) start(environment []string, command ...string) error {
+	s.environment, s.command = environment, command
 	c := exec.Command(command[0], command[1:]...)
 	c.Dir, c.Env = s.dir, append(os.Environ(), environment...)
 	process, err := procs.Run(c, filepath.Join(s.dir, fmt.Sprintf("process-%d.log", len(s.running))))
@@ -52,6 +55,16 @@ func (s *servers) start(environment []string, command ...string) error {
 	}
 	return err
 }
+
+// Kill implements bench.Recoverer.
+func (s *servers) Kill() {
+	last := len(s.running) - 1
+	_ = s.running[last].End(syscall.SIGKILL) // which returns no error
+	s.running = s.running[:last]
+}
+
+// Return implements bench.Recoverer.
+func (s *servers) Return(bool) error { return s.start(s.environment, s.command...) }
 
 // awaitReady tries something until it succeeds. If it does not in time, the error shows the log of the last process.
 func (s *servers) awaitReady(try func() error) error {

@@ -74,6 +74,23 @@ func (b *backlogs) Run() error {
 	return bench.MeasureBacklogs(ctx, b.Backlogs, b.Binary, nil, os.Stdout)
 }
 
+type recovery struct {
+	Command string `arg:"" optional:"" help:"The command to measure." default:"bin/chasqui"`
+	bench.Recovery
+	bench.Options
+}
+
+// Run lets a host fail and return.
+func (r *recovery) Run() error {
+	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer release()
+	system, err := bench.Chasqui(r.Command)
+	if err != nil {
+		return err
+	}
+	return bench.MeasureRecovery(ctx, r.Options, r.Recovery, []bench.System{system}, os.Stdout)
+}
+
 func main() {
 	var c struct {
 		Run    run    `cmd:"" default:"withargs" help:"Measure one command, or several alternately. This is the default."`
@@ -82,6 +99,7 @@ func main() {
 		Kinds  kinds  `cmd:"" help:"Compare queues with and without a leader while hosts are killed."`
 
 		Backlogs backlogs `cmd:"" help:"Check that backlogs of all shapes wait on the disk, and harm no other queue."`
+		Recovery recovery `cmd:"" help:"Measure the time back to three whole copies after a failure."`
 	}
 	if err := kong.Parse(&c, kong.Name("bench"), kong.Description(description)).Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
