@@ -30,13 +30,30 @@ const (
 // reads has the reads in progress. It is safe for concurrent use.
 type reads struct {
 	host node.Host
+	// idle takes a read while a lasting task has none. A new task must first grow its stack, which doubles the overhead.
+	idle chan func(context.Context)
 
 	mu    sync.Mutex  // guards began
 	began []time.Time // the oldest first
 }
 
 // LimitReads makes reads return ErrSlow instead of waiting for the disk. It must be called before the store is shared.
-func (s *Store) LimitReads() { s.reads = &reads{host: s.host} }
+// It starts a task that runs until stop is closed.
+func (s *Store) LimitReads(stop <-chan struct{}) {
+	s.reads = &reads{host: s.host, idle: make(chan func(context.Context))}
+	s.host.Tasks.Go("read stored messages", func(ctx context.Context) {
+		for {
+			select {
+			case run := <-s.reads.idle:
+				run(ctx)
+			case <-stop:
+				return
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}
 
 // Await is Get for a caller that may find no other copy. It waits for the disk until ctx ends.
 func (s *Store) Await(ctx context.Context, segment *queue.Segment) ([]byte, error) {
@@ -61,8 +78,12 @@ func (r *reads) do(ctx context.Context, patient bool, read func() ([]byte, error
 		r.end(began)
 		done <- err
 	}
-	if !r.host.Tasks.Go("read stored messages", run) {
-		run(ctx)
+	select {
+	case r.idle <- run:
+	default:
+		if !r.host.Tasks.Go("read stored messages", run) {
+			run(ctx)
+		}
 	}
 	timer := r.host.Clock.NewTimer(readTimeout)
 	defer timer.Stop()

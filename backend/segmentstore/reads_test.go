@@ -24,6 +24,6 @@ func BenchmarkReadPart(b *testing.B) {
 		}
 	}
 	b.Run("unlimited", read)
-	s.LimitReads()
+	s.LimitReads(nil)
 	b.Run("limited", read)
 }
