@@ -43,8 +43,7 @@ var turns = []turn{
 	{features: []string{"migrations", "fifo"}, during: Migration,
 		fits: func(s *Scenario) bool { return s.Topology.MigrateEvery > 0 }},
 	// writes-bounded, level-rises
-	{features: []string{"shortage", "next-version"},
-		tune: func(d *drawer) { d.Yields, d.Shortage.Crashes = false, 0 }},
+	{features: []string{"shortage", "next-version"}, during: Upgrade, tune: (*drawer).upgradeAll},
 	// move-task, move-rate
 	{features: []string{"move-tasks"}, during: Transfer, tune: (*drawer).waitingDeadLetters,
 		fits: func(s *Scenario) bool {
@@ -160,6 +159,16 @@ func (d *drawer) busyKeepers() {
 	for i := range d.Workload.Consumers { // a receive must begin and end within a pause
 		d.Workload.Consumers[i].WaitSeconds = min(d.Workload.Consumers[i].WaitSeconds, 1)
 	}
+}
+
+// upgradeAll gives all hosts the next version early. The shortage gets no faults, or its writes would not be judged.
+func (d *drawer) upgradeAll() {
+	for _, h := range d.Topology.Hosts() {
+		if h.Serves() {
+			d.Faults = append(d.Faults, Fault{Kind: Exchange, At: d.moment(firstFault, 2*firstFault), On: []string{h.Name}})
+		}
+	}
+	d.Yields, d.Shortage.Crashes = false, 0
 }
 
 func (d *drawer) weakenLeaders() {
