@@ -71,7 +71,13 @@ var apart = []struct {
 		"the durations and limits of a release cannot be shrunk"},
 	{"relapses", "bit-rot misdirected-write", "any two of three hosts must be a healthy majority"},
 	{"core still-leaders", "catch-up", "a run has one ending with staying faults"},
-	{"still-leaders", "core closed-port no-new-connections", "leaders must move under such faults"},
+	{"outer-links sick-backlog", "catch-up still-leaders", "a run has one ending with staying faults"},
+	{"still-leaders", "core closed-port no-new-connections hung-reads", "leaders must move under such faults"},
+	{"sick-backlog", "outer-links closed-port no-new-connections slow-sync", "its ending has only the fault of one disk"},
+	{"sick-backlog", "largest-message", "a backlog for that much memory takes too long"},
+	{"outer-links", "lost-catalog host-removed metadata-replaced", "it needs machines of serve that join and stay"},
+	{"cut-pusher", "release next-version exchange", "pushes are judged with one version"},
+	{"lost-dispensable", "backlog-rot", "no scan of a run finds rot that is in every copy"},
 	{"release", "next-version", "a run has two versions, and one is the present program"},
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -14,9 +15,8 @@ func TestSeedsMeetEveryPair(t *testing.T) {
 		t.Skip("draws 100,000 seeds, because a few features are in one seed of 200")
 	}
 	unmet := Unmet(1, 100_000)
-	for _, p := range unmet {
-		require.NotEmpty(t, p.Apart, "no seed has %s together with %s", p.Feature, p.Other)
-	}
+	assert.Empty(t, slices.DeleteFunc(slices.Clone(unmet), func(p Pair) bool { return p.Apart != "" }),
+		"no seed has these pairs")
 	for _, row := range apart {
 		for a := range strings.FieldsSeq(row.some) {
 			for b := range strings.FieldsSeq(row.others) {
