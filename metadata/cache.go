@@ -56,6 +56,7 @@ func (c CacheConfig) Validate() error {
 // source provides the data of a Cache. *Client implements it.
 type source interface {
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
+	recentQueue(ctx context.Context, key QueueKey) (*catalog.Queue, error)
 	Topology(ctx context.Context) (*Topology, error)
 	CurrentTopology(ctx context.Context) (*Topology, error)
 	CellTopology(ctx context.Context, cell *catalog.Cell) (*Topology, error)
@@ -64,8 +65,9 @@ type source interface {
 // Cache keeps in memory the data that a frontend needs for every request: queue records and the addresses of slot
 // leaders. It is safe for concurrent use.
 //
-// A record may be stale for RefreshAfter, or longer while the metadata service is unreachable. Staleness is safe,
-// because a backend host rejects commands with outdated settings, and the caller then calls Invalidate.
+// A record may be stale for RefreshAfter, for two seconds more after an election, or while the metadata service is
+// unreachable. Staleness is safe, because a backend host rejects commands with outdated settings, and the caller then
+// calls Invalidate.
 //
 // Invariants: a cached record is never replaced by a lower version, and the absence of a queue is never cached.
 type Cache struct {

@@ -10,6 +10,7 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 
@@ -51,6 +52,12 @@ func (s *fakeSource) GetQueue(ctx context.Context, _, name string) (*catalog.Que
 	default:
 		return q, nil
 	}
+}
+
+// recentQueue is slow, and never learns of a change.
+func (s *fakeSource) recentQueue(_ context.Context, key QueueKey) (*catalog.Queue, error) {
+	time.Sleep(time.Second)
+	return version(key.Name, 5), nil
 }
 
 func (s *fakeSource) Topology(ctx context.Context) (*Topology, error) {
@@ -202,6 +209,23 @@ func TestCacheRefreshesBehindTheCaller(t *testing.T) {
 		synctest.Wait()
 		_, err := c.Queue(t.Context(), "1", "q")
 		require.ErrorIs(t, err, ErrNoSuchQueue)
+	})
+}
+
+func TestOnlyRefreshesDoWithoutABarrier(t *testing.T) {
+	testCache(t, func(t *testing.T, c *Cache, s *fakeSource) {
+		s.set(func() { s.topology = &Topology{Version: 99, Level: feature.RecentQueues} })
+		for range 10 {
+			time.Sleep(2 * DefaultCacheConfig().RefreshAfter)
+			mustGet(t, c, "q")
+		}
+		require.Equal(t, 1, s.gets)
+		s.set(func() { delete(s.queues, "q") })
+		_, err := c.Renew(t.Context(), "1", "q")
+		require.ErrorIs(t, err, ErrNoSuchQueue)
+		time.Sleep(2 * time.Second)
+		_, ok := c.Cached("1", "q")
+		require.False(t, ok, "the late answer to the refresh is dropped")
 	})
 }
 

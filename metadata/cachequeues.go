@@ -12,6 +12,7 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // queueCache is an LRU cache of queue records, with the fetches in flight.
@@ -36,9 +37,11 @@ type queueEntry struct {
 // fetch is one request to the service, shared by all callers that need its result. queue and err are set before done is
 // closed.
 type fetch struct {
-	done  chan struct{}
-	queue *catalog.Queue
-	err   error
+	done chan struct{}
+	// recent is true if the answer may lack the latest changes. No caller waits for such a fetch.
+	recent bool
+	queue  *catalog.Queue
+	err    error
 }
 
 func (c *queueCache) init() {
@@ -80,7 +83,7 @@ func (c *Cache) LeaderlessSlots() (slots []uint16) {
 func (c *Cache) cached(key QueueKey) (q *catalog.Queue, aged, ok bool) {
 	found, failedAt, ok := c.queues.lookup(key)
 	if ok && node.Since(c.host.Clock, found.fetchedAt) >= c.cfg.RefreshAfter && c.queues.fetching() < refreshesMax {
-		c.fetchQueue(key)
+		c.startFetch(key, c.Level() >= feature.RecentQueues)
 	}
 	aged = node.Since(c.host.Clock, found.confirmedAt) >= agedAfter &&
 		node.Since(c.host.Clock, failedAt) >= c.cfg.RefreshAfter
@@ -118,8 +121,10 @@ func (c *Cache) await(ctx context.Context, key QueueKey, f *fetch) (*catalog.Que
 }
 
 // fetchQueue starts a fetch, or joins the fetch in flight. shared is true in the second case.
-func (c *Cache) fetchQueue(key QueueKey) (f *fetch, shared bool) {
-	f, started := c.queues.begin(key)
+func (c *Cache) fetchQueue(key QueueKey) (f *fetch, shared bool) { return c.startFetch(key, false) }
+
+func (c *Cache) startFetch(key QueueKey, recent bool) (f *fetch, shared bool) {
+	f, started := c.queues.begin(key, recent)
 	if !started {
 		return f, true
 	}
@@ -133,7 +138,11 @@ func (c *Cache) fetchQueue(key QueueKey) (f *fetch, shared bool) {
 func (c *Cache) runFetch(ctx context.Context, key QueueKey, f *fetch) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.FetchTimeout)
 	defer cancel()
-	f.queue, f.err = c.source.GetQueue(ctx, key.Account, key.Name)
+	if f.recent {
+		f.queue, f.err = c.source.recentQueue(ctx, key)
+	} else {
+		f.queue, f.err = c.source.GetQueue(ctx, key.Account, key.Name)
+	}
 	c.queues.finish(key, f, c.host.Clock.Now(), c.cfg.MaxCachedQueues)
 }
 
@@ -156,13 +165,13 @@ func (c *queueCache) fetching() int {
 	return len(c.fetches)
 }
 
-func (c *queueCache) begin(key QueueKey) (f *fetch, started bool) {
+func (c *queueCache) begin(key QueueKey, recent bool) (f *fetch, started bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f, ok := c.fetches[key]; ok {
+	if f, ok := c.fetches[key]; ok && (recent || !f.recent) {
 		return f, false
 	}
-	f = &fetch{done: make(chan struct{})}
+	f = &fetch{done: make(chan struct{}), recent: recent}
 	c.fetches[key] = f
 	return f, true
 }

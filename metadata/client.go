@@ -177,6 +177,10 @@ func (c *Client) GetQueue(ctx context.Context, account, name string) (*catalog.Q
 	return q, nil
 }
 
+func (c *Client) recentQueue(ctx context.Context, key QueueKey) (*catalog.Queue, error) {
+	return c.callForQueue(ctx, MethodRecentQueue, msgpack.Encode(&key))
+}
+
 func (c *Client) callForQueue(ctx context.Context, method rpc.Method, body []byte) (*catalog.Queue, error) {
 	result, err := c.callForResult(ctx, method, body)
 	if err != nil {

@@ -14,6 +14,8 @@ const (
 	MethodChange rpc.Method = 20
 	// MethodGetQueue carries a QueueKey and answers a catalog.Result. Leader only.
 	MethodGetQueue rpc.Method = 21
+	// MethodRecentQueue is MethodGetQueue without an entry in the log. Its answer may be two seconds old.
+	MethodRecentQueue rpc.Method = 46
 	// MethodListQueues carries a ListRequest and answers a ListResponse. Leader only.
 	MethodListQueues rpc.Method = 22
 	// MethodHeartbeat carries a HeartbeatInfo and answers a HeartbeatResponse. Any host.

@@ -42,7 +42,7 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all b
 			return 0, false, err
 		}
 		shard = ring.Route(request.After.Account, request.After.Name)
-	case MethodGetQueue:
+	case MethodGetQueue, MethodRecentQueue:
 		var key QueueKey
 		if err := msgpack.Decode(body, &key); err != nil {
 			return 0, false, err

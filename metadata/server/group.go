@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -132,11 +133,14 @@ func (g *group) recentRead(ctx context.Context) error {
 // other leader can have changed anything longer ago than that.
 func (g *group) hasRecentQuorum() bool {
 	status := g.replica.Status()
-	heard := 1 // itself
+	heard, voters := 1, 1 // itself
 	for _, f := range status.Followers {
-		if f.AgeMs <= heardWithin.Milliseconds() {
+		if slices.Contains(status.Configuration.Learners, f.Name()) {
+			continue
+		}
+		if voters++; f.AgeMs <= heardWithin.Milliseconds() {
 			heard++
 		}
 	}
-	return status.Role == replicas.RoleLeader && heard > (len(status.Followers)+1)/2
+	return status.Role == replicas.RoleLeader && heard > voters/2
 }

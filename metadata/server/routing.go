@@ -42,6 +42,7 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 		metadata.MethodChange:          cs.changeBy(metadata.MethodChange),
 		metadata.MethodAdminister:      cs.changeBy(metadata.MethodAdminister),
 		metadata.MethodGetQueue:        answers(cs.getQueue),
+		metadata.MethodRecentQueue:     answers(cs.recentQueue),
 		metadata.MethodLocateQueue:     answers(cs.whereabouts),
 		metadata.MethodListQueues:      answers(cs.listQueues),
 		metadata.MethodListSources:     answers(cs.listSources),

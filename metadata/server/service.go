@@ -28,10 +28,14 @@ func newCatalogService(server *Server, group *group, shard int) *catalogService 
 }
 
 // read calls f with the catalog after a read barrier, so f sees every write that was acknowledged before.
-func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) (err error) {
+func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) error {
 	if err := cs.barrier(ctx); err != nil {
 		return err
 	}
+	return cs.readNow(f)
+}
+
+func (cs *catalogService) readNow(f func(c *catalog.Catalog)) (err error) {
 	cs.machine.read(func(c *catalog.Catalog) {
 		if c.Ring() != nil { // this host has just started, and routed the request before it knew of shards
 			err = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "the queues are in shards"}
@@ -157,8 +161,23 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 }
 
 func (cs *catalogService) getQueue(ctx context.Context, key *metadata.QueueKey) (*catalog.Result, error) {
+	if err := cs.barrier(ctx); err != nil {
+		return nil, err
+	}
+	return cs.lookUp(key)
+}
+
+// recentQueue serves the refreshes of caches. A barrier for each would be a synced write for each idle consumer.
+func (cs *catalogService) recentQueue(ctx context.Context, key *metadata.QueueKey) (*catalog.Result, error) {
+	if err := cs.recentRead(ctx); err != nil {
+		return nil, err
+	}
+	return cs.lookUp(key)
+}
+
+func (cs *catalogService) lookUp(key *metadata.QueueKey) (*catalog.Result, error) {
 	result := &catalog.Result{Code: catalog.NoSuchQueue}
-	err := cs.read(ctx, func(c *catalog.Catalog) {
+	err := cs.readNow(func(c *catalog.Catalog) {
 		if q, ok := c.Queue(key.Account, key.Name); ok {
 			read := *q
 			if c.Level >= feature.Migration {

@@ -202,6 +202,8 @@ const (
 	Balances = 11
 	// WholeCopies adds MemberStatus.Zone and EdgeResponse.Gap, and lets "host give-up" keep several replicas of a slot.
 	WholeCopies = 11
+	// RecentQueues lets caches refresh their records with metadata.MethodRecentQueue.
+	RecentQueues = 11
 	// SpilledSettings applies changes of the retention and of a FIFO delay to spilled messages as to resident ones.
 	SpilledSettings = 11
 	// FullSubscriptions gives topics a share of their account's cap, and lets frontends use backend.Admission.
