@@ -10,7 +10,8 @@
 // rejects calls at once, and lets a single probe through from time to time. An overloaded slot gets fewer permits, so
 // that its responses arrive in time (pool.go). Large calls are also limited by their bytes (window.go).
 //
-// [Turnstile] limits the processor time that large requests take before their slot is known.
+// [Turnstile] limits the processor time that large requests take before their slot is known. It and the windows
+// divide their bytes with the same fair queue (fairqueue.go).
 //
 // A rejected request was not sent, so the client can be told for certain that it was not executed.
 package bulkhead

@@ -3,6 +3,7 @@ package bulkhead
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -25,13 +26,12 @@ var ErrFull = errors.New("too many requests wait for the same part of the system
 type Pool struct {
 	clock   node.Clock
 	timeout time.Duration
-	inOrder bool // lastCancel does not count
 
 	mu       sync.Mutex // guards the fields below
 	capacity int
 	taken    int // may be above places after a Resize
 	// waiting has each request that waits for a permit, the oldest first, and at most waitingMax.
-	waiting    []*waiter
+	waiting    []chan struct{}
 	waitingMax int
 	// lastCancel is when a client did not wait any longer. Such clients need the last comer to be served first: the
 	// requests before it have less time left, and would all be answered too late. All others need their turn.
@@ -43,32 +43,23 @@ func NewPool(clock node.Clock, places int) *Pool {
 	return &Pool{clock: clock, timeout: acquireTimeout, capacity: places, waitingMax: places}
 }
 
+// newSlotPool returns a pool for which any number of requests may wait. Slots.SetCapacityFunc bounds them.
+func newSlotPool(clock node.Clock, capacity int) *Pool {
+	return &Pool{clock: clock, timeout: slotAcquireTimeout, capacity: capacity, waitingMax: math.MaxInt}
+}
+
 // Acquire takes a permit, or waits for one. After nil the caller must call Release. The error is ErrFull, or that of
 // ctx.
 func (p *Pool) Acquire(ctx context.Context) error {
-	_, err := p.acquire(ctx, func() int { return 1 })
-	return err
-}
-
-// waiter is a request that waits for permits.
-type waiter struct {
-	wanted func() int
-	// granted is closed when taken is set.
-	granted chan struct{}
-	taken   int
-}
-
-// acquire waits until a permit is free, and then takes as many as wanted returns. They may exceed the capacity.
-func (p *Pool) acquire(ctx context.Context, wanted func() int) (taken int, err error) {
-	taken, w, err := p.tryAcquire(wanted)
-	if w == nil {
-		return taken, err
+	granted, err := p.tryAcquire()
+	if granted == nil {
+		return err
 	}
 	timer := p.clock.NewTimer(p.timeout)
 	defer timer.Stop()
 	select {
-	case <-w.granted:
-		return w.taken, nil
+	case <-granted:
+		return nil
 	case <-timer.C():
 		err = ErrFull
 	case <-ctx.Done():
@@ -76,41 +67,38 @@ func (p *Pool) acquire(ctx context.Context, wanted func() int) (taken int, err e
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := slices.Index(p.waiting, w)
+	at := slices.Index(p.waiting, granted)
 	if at < 0 {
-		return w.taken, nil // it got its permits at the last moment
+		return nil // it got its permit at the last moment
 	}
 	p.waiting = slices.Delete(p.waiting, at, at+1)
 	if errors.Is(err, context.Canceled) {
 		p.lastCancel = p.clock.Now()
 	}
-	return 0, err
+	return err
 }
 
-// tryAcquire takes permits, or returns a waiter.
-func (p *Pool) tryAcquire(wanted func() int) (taken int, w *waiter, err error) {
+// tryAcquire takes a permit, or returns a channel that is closed when the permit is taken.
+func (p *Pool) tryAcquire() (granted chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.taken < p.capacity:
-		taken = wanted()
-		p.taken += taken
-		return taken, nil, nil
+		p.taken++
+		return nil, nil
 	case len(p.waiting) >= p.waitingMax:
-		return 0, nil, ErrFull
+		return nil, ErrFull
 	}
-	w = &waiter{wanted: wanted, granted: make(chan struct{})}
-	p.waiting = append(p.waiting, w)
-	return 0, w, nil
+	granted = make(chan struct{})
+	p.waiting = append(p.waiting, granted)
+	return granted, nil
 }
 
 // Release gives a permit back.
-func (p *Pool) Release() { p.release(1) }
-
-func (p *Pool) release(permits int) {
+func (p *Pool) Release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.taken -= permits
+	p.taken--
 	p.wakeWaiters()
 }
 
@@ -134,18 +122,21 @@ func (p *Pool) wakeWaiters() {
 	if len(p.waiting) == 0 {
 		return
 	}
-	hurry := !p.inOrder && !p.lastCancel.IsZero() && p.clock.Now().Sub(p.lastCancel) < lifoPeriod
+	hurry := hurries(p.clock, p.lastCancel)
 	for len(p.waiting) > 0 && p.taken < p.capacity {
 		next := 0
 		if hurry {
 			next = len(p.waiting) - 1
 		}
-		w := p.waiting[next]
-		w.taken = w.wanted()
-		p.taken += w.taken
-		close(w.granted)
+		p.taken++
+		close(p.waiting[next])
 		p.waiting = slices.Delete(p.waiting, next, next+1)
 	}
+}
+
+// hurries reports whether the last comer is served first.
+func hurries(clock node.Clock, lastCancel time.Time) bool {
+	return !lastCancel.IsZero() && node.Since(clock, lastCancel) < lifoPeriod
 }
 
 // Metrics adds the permits of the pool to a page. target says what the requests wait for.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"sync"
 
 	"chasqui/backend/queue"
@@ -13,7 +12,7 @@ import (
 )
 
 // Calls to a host share a connection. Behind hundreds of large calls, all calls would time out and be sent again. So
-// large calls wait in the frontend, first for those of their own partition.
+// large calls wait in the frontend, where partitions take turns.
 const (
 	// smallCallBytes is the size up to which only the number of calls is limited.
 	smallCallBytes = 16 << 10
@@ -21,16 +20,16 @@ const (
 	partitionBytes, slotBytes = 4 << 20, 6 << 20
 	// firstAnswerBytes is the expected size of an answer before a partition has given any.
 	firstAnswerBytes = 128 << 10
-	// idleLanesMax is how many partitions without calls a window remembers.
-	idleLanesMax = 256
+	// idleSizesMax is how many partitions without calls a window remembers.
+	idleSizesMax = 256
 )
 
 // window limits the bytes that are under way to a slot, or from it. Its methods may be called concurrently.
 type window struct {
-	bytes *Pool
+	bytes fairQueue
 
-	mu    sync.Mutex // guards the fields below, and those of each lane
-	lanes map[queue.PartitionID]*lane
+	mu    sync.Mutex // guards the fields below, and those of each answerSize
+	sizes map[queue.PartitionID]*answerSize
 	calls int
 	// answers counts the calls that have succeeded. silent says that none has since a call began to wait in vain. Calls
 	// then do not wait, because they would hold up the large requests for other slots (Turnstile).
@@ -38,29 +37,19 @@ type window struct {
 	silent  bool
 }
 
-// lane is the part of a window for one partition, or a part of a Turnstile.
-type lane struct {
-	bytes       *Pool
-	calls       int
-	answerBytes int
-}
+// answerSize predicts the size of a partition's next answer.
+type answerSize struct{ bytes, calls int }
 
 // passage is a call in a window. The zero value is a call that needs no window.
 type passage struct {
 	window *window
-	lane   *lane
-	bytes  int // that it has taken of both pools
-}
-
-// newSlotPool returns a pool for which any number of requests may wait. Slots.SetCapacityFunc bounds them.
-func newSlotPool(clock node.Clock, capacity int) *Pool {
-	return &Pool{clock: clock, timeout: slotAcquireTimeout, capacity: capacity, waitingMax: math.MaxInt}
+	size   *answerSize
+	grant  grant // zero for a small call
 }
 
 func newWindow(clock node.Clock) *window {
-	w := &window{bytes: newSlotPool(clock, slotBytes), lanes: map[queue.PartitionID]*lane{}}
-	w.bytes.inOrder = true // or a busy partition would always be the last comer
-	return w
+	return &window{bytes: fairQueue{clock: clock, capacity: slotBytes, flowMax: partitionBytes},
+		sizes: map[queue.PartitionID]*answerSize{}}
 }
 
 // enterWindow waits until there is room for a command, or for its answer. The caller must call leave, also after an
@@ -79,16 +68,16 @@ func (s *slot) enterWindow(ctx context.Context, command *queue.Command) (passage
 func (w *window) enter(ctx context.Context, id queue.PartitionID, bytes int) (p passage, err error) {
 	p.window = w
 	w.mu.Lock()
-	if p.lane = w.lanes[id]; p.lane == nil {
-		if len(w.lanes) >= 2*w.calls+idleLanesMax {
-			maps.DeleteFunc(w.lanes, func(_ queue.PartitionID, l *lane) bool { return l.calls == 0 })
+	if p.size = w.sizes[id]; p.size == nil {
+		if len(w.sizes) >= 2*w.calls+idleSizesMax {
+			maps.DeleteFunc(w.sizes, func(_ queue.PartitionID, s *answerSize) bool { return s.calls == 0 })
 		}
-		p.lane = &lane{bytes: newSlotPool(w.bytes.clock, partitionBytes), answerBytes: firstAnswerBytes}
-		w.lanes[id] = p.lane
+		p.size = &answerSize{bytes: firstAnswerBytes}
+		w.sizes[id] = p.size
 	}
-	p.lane.calls++
+	p.size.calls++
 	w.calls++
-	small := cmp.Or(bytes, p.lane.answerBytes) <= smallCallBytes
+	small := cmp.Or(bytes, p.size.bytes) <= smallCallBytes
 	answers, patience := w.answers, slotAcquireTimeout
 	if w.silent {
 		patience = 0
@@ -99,17 +88,12 @@ func (w *window) enter(ctx context.Context, id queue.PartitionID, bytes int) (p 
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, ErrFull)
 	defer cancel()
-	own := p.lane
-	taken, err := own.bytes.acquire(ctx, func() int {
+	size := p.size
+	p.grant, err = w.bytes.acquire(ctx, func() int {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return cmp.Or(bytes, own.answerBytes)
-	})
-	if err == nil {
-		if p.bytes, err = w.bytes.acquire(ctx, func() int { return taken }); err != nil {
-			own.bytes.release(taken)
-		}
-	}
+		return cmp.Or(bytes, size.bytes)
+	}, id)
 	if errors.Is(err, ErrFull) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -124,7 +108,7 @@ func (p passage) leave(result *queue.Result) {
 		return
 	}
 	p.window.mu.Lock()
-	p.lane.calls--
+	p.size.calls--
 	p.window.calls--
 	if result != nil {
 		p.window.answers, p.window.silent = p.window.answers+1, false
@@ -132,11 +116,10 @@ func (p passage) leave(result *queue.Result) {
 		for i := range result.Messages {
 			bytes += len(result.Messages[i].Body) + len(result.Messages[i].Attributes)
 		}
-		p.lane.answerBytes = max(bytes, p.lane.answerBytes-p.lane.answerBytes/4)
+		p.size.bytes = max(bytes, p.size.bytes-p.size.bytes/4)
 	}
 	p.window.mu.Unlock()
-	if p.bytes > 0 {
-		p.window.bytes.release(p.bytes)
-		p.lane.bytes.release(p.bytes)
+	if p.grant.flow != nil {
+		p.window.bytes.release(p.grant)
 	}
 }

@@ -54,12 +54,12 @@ func TestLargeCallsOfAQueueDoNotHoldUpAnotherQueue(t *testing.T) {
 			require.NoError(t, do(2))
 			require.Less(t, time.Since(began), 200*time.Millisecond)
 			flood.Wait()
-			for id := range uint64(3 * idleLanesMax) {
+			for id := range uint64(3 * idleSizesMax) {
 				require.NoError(t, do(id))
 			}
 			for _, w := range []*window{s.slot(0).sends, s.slot(0).receives} {
-				require.Zero(t, w.bytes.taken)
-				require.LessOrEqual(t, len(w.lanes), idleLanesMax)
+				require.Zero(t, w.bytes.root.taken)
+				require.LessOrEqual(t, len(w.sizes), idleSizesMax)
 			}
 		})
 	}
@@ -115,7 +115,8 @@ func TestOtherSendersAndQueuesDoNotWaitBehindAFlood(t *testing.T) {
 			for range clients {
 				require.NoError(t, <-flood)
 			}
-			require.Empty(t, turnstile.lanes)
+			synctest.Wait()
+			require.Empty(t, turnstile.bytes.root.children)
 		})
 	}
 }
