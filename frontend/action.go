@@ -68,8 +68,8 @@ func (s *Server) admit(ctx context.Context, w *requestState, named queueNamer, a
 	}
 	defer s.admission.leave(w.account)
 	if action.Priority == protocol.PriorityReceive { // it sets its own deadline, because it may wait for messages
-		if s.conns.Full() {
-			return nil, errOverloaded // before it takes messages for which the answer has no room
+		if s.conns.Overfull() {
+			return nil, errOverloaded
 		}
 	} else {
 		var cancel context.CancelFunc

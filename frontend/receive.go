@@ -27,6 +27,9 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
+	if s.conns.Full() && s.largeAnswers.has(record.ID, c.began) {
+		return nil, errOverloaded // before it takes messages for which the answer has no room
+	}
 	response, err := s.receiveFrom(ctx, &c.requestState, record, q,
 		func() *consumers.Consumer { return s.consumerOf(c, record) })
 	if c.waited > 0 {
@@ -61,6 +64,7 @@ func (s *Server) receiveFrom(ctx context.Context, w *requestState, record *catal
 	if consumer := consumerOf(); consumer != nil {
 		consumer.Receive(len(found), w.waited > 0 || len(found) == 0, w.began.Add(w.waited))
 	}
+	s.largeAnswers.note(record.ID, found, w.began.Add(w.waited))
 	messages, err := s.deliver(record, q, decrypter, partition, found)
 	if err != nil {
 		return nil, err

@@ -95,21 +95,22 @@ type Server struct {
 	// services has what is built on the queues (extensions.go).
 	services registry
 
-	tasks     *node.Tasks
-	http      *http.Server
-	conns     *connlimit.Limiter
-	turnstile *bulkhead.Turnstile
-	admission admission
-	logged    logLimiters
-	numbers   requestMetrics
-	served    *clientsServed
-	refused   *refusedClients
-	drops     *drops.Watcher
-	tracer    tracing.Tracer              // nil if tracing is off
-	pages     map[string]http.HandlerFunc // besides SQS, by their paths
-	probe     probe
-	reach     reach.Monitor
-	scrapes   atomic.Int64 // of queues, that are being answered
+	tasks        *node.Tasks
+	http         *http.Server
+	conns        *connlimit.Limiter
+	largeAnswers largeAnswers
+	turnstile    *bulkhead.Turnstile
+	admission    admission
+	logged       logLimiters
+	numbers      requestMetrics
+	served       *clientsServed
+	refused      *refusedClients
+	drops        *drops.Watcher
+	tracer       tracing.Tracer              // nil if tracing is off
+	pages        map[string]http.HandlerFunc // besides SQS, by their paths
+	probe        probe
+	reach        reach.Monitor
+	scrapes      atomic.Int64 // of queues, that are being answered
 	// draining says that this frontend is about to stop and should get no new requests.
 	draining atomic.Bool
 	// responseBuffers keeps the buffers of answers for reuse.

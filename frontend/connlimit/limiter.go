@@ -192,8 +192,11 @@ func (p *Limiter) Held() (arrivingBytes, acceptedBytes int64) {
 	return p.held[arriving].Load(), p.held[accepted].Load()
 }
 
-// Full reports whether there is no room for more answers.
+// Full reports whether there is no room for more large answers.
 func (p *Limiter) Full() bool { return p.held[accepted].Load() > p.BytesMax }
+
+// Overfull reports whether there is no room for small answers either.
+func (p *Limiter) Overfull() bool { return p.held[accepted].Load() > 2*p.BytesMax }
 
 // evictForBytes ends connections that hold bytes of a kind, until a source has room for more. It reports whether there
 // is room.
