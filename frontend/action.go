@@ -68,7 +68,7 @@ func (s *Server) admit(ctx context.Context, w *requestState, named queueNamer, a
 	}
 	defer s.admission.leave(w.account)
 	if action.Priority == protocol.PriorityReceive { // it sets its own deadline, because it may wait for messages
-		if s.conns.Overfull() {
+		if s.conns.Overfull(sourceIn(ctx)) {
 			return nil, errOverloaded
 		}
 	} else {

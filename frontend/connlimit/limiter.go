@@ -195,8 +195,10 @@ func (p *Limiter) Held() (arrivingBytes, acceptedBytes int64) {
 // Full reports whether there is no room for more large answers.
 func (p *Limiter) Full() bool { return p.held[accepted].Load() > p.BytesMax }
 
-// Overfull reports whether there is no room for small answers either.
-func (p *Limiter) Overfull() bool { return p.held[accepted].Load() > 2*p.BytesMax }
+// Overfull reports whether a source has no room for small answers either.
+func (p *Limiter) Overfull(from *Source) bool {
+	return p.held[accepted].Load() > 2*p.BytesMax && from.held[accepted].Load() > p.BytesMax/sharesMin
+}
 
 // evictForBytes ends connections that hold bytes of a kind, until a source has room for more. It reports whether there
 // is room.
