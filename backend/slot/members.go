@@ -13,6 +13,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
@@ -278,9 +279,14 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 			missing = append(missing, segment)
 		}
 	}
-	gaps, err := s.copySegments(ctx, from, missing, func(*queue.Segment, replicas.MemberName) {}, func(int64) {})
-	if err != nil || len(gaps) == 0 {
+	gaps, err := s.copySegments(ctx, from, missing, func(*queue.Segment, replicas.MemberName) {}, s.reportCopy(missing))
+	if err != nil {
+		s.reportGap(sizeOf(missing), ", and cannot copy them: "+err.Error())
 		return index, err
+	}
+	if len(gaps) == 0 {
+		s.host.Problems.Clear(health.CopyIncomplete, s.name())
+		return index, nil
 	}
 	var lacking []queue.Segment
 	for _, g := range gaps {

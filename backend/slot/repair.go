@@ -83,28 +83,35 @@ func (s *Slot) otherLeader() replicas.MemberName {
 	return ""
 }
 
+func (s *Slot) reportGap(bytes int64, outlook string) {
+	s.host.Problems.Set(health.CopyIncomplete, s.name(),
+		fmt.Sprintf("this copy lacks %d MiB of stored messages%s", 1+bytes>>20, outlook))
+}
+
+// reportCopy reports that some segments are being copied. progress updates the bytes and the time that are left.
+func (s *Slot) reportCopy(missing []queue.Segment) (progress func(bytes int64)) {
+	began, done, left := s.host.Clock.Now(), int64(0), sizeOf(missing)
+	if left > 0 {
+		s.reportGap(left, ", which come from other hosts")
+	}
+	return func(bytes int64) {
+		done, left = done+bytes, left-bytes
+		rest := time.Duration(float64(node.Since(s.host.Clock, began)) * float64(left) / float64(max(1, done)))
+		s.reportGap(left, fmt.Sprint(", which come from other hosts within about ", rest.Truncate(time.Second)+time.Second))
+	}
+}
+
 // repair copies the missing segments from other members.
 func (s *Slot) repair(ctx context.Context) {
-	missing, began, leader := s.missingSegments(), s.host.Clock.Now(), s.otherLeader()
-	report := func(bytes int64, outlook string) {
-		s.host.Problems.Set(health.CopyIncomplete, s.name(),
-			fmt.Sprintf("this copy lacks %d MiB of stored messages%s", 1+bytes>>20, outlook))
-	}
-	news := len(missing) > len(s.missing) // segments that no host has are tried again silently
-	done, left := int64(0), sizeOf(missing)
-	if news {
-		report(left, ", which come from other hosts")
+	missing, leader, progress := s.missingSegments(), s.otherLeader(), func(int64) {}
+	if len(missing) > len(s.missing) { // segments that no host has are tried again silently
+		progress = s.reportCopy(missing)
 	}
 	got := s.noteFetched
 	if len(missing) > loggedMax {
 		got = func(*queue.Segment, replicas.MemberName) { s.fetched.Add(1) }
 	}
-	gaps, err := s.copySegments(ctx, leader, missing, got, func(bytes int64) {
-		if done, left = done+bytes, left-bytes; news {
-			rest := time.Duration(float64(node.Since(s.host.Clock, began)) * float64(left) / float64(max(1, done)))
-			report(left, fmt.Sprint(", which come from other hosts within about ", rest.Truncate(time.Second)+time.Second))
-		}
-	})
+	gaps, err := s.copySegments(ctx, leader, missing, got, progress)
 	copied := 0
 	for i := range missing {
 		if s.store.Has(&missing[i]) {
@@ -115,9 +122,9 @@ func (s *Slot) repair(ctx context.Context) {
 		s.host.Log.Info("repaired stored messages with the copies of other hosts", "slot", s.number, "runs", copied)
 	}
 	if err != nil {
-		report(sizeOf(s.missingSegments()), ", and cannot copy them: "+err.Error())
+		s.reportGap(sizeOf(s.missingSegments()), ", and cannot copy them: "+err.Error())
 	} else if elsewhere := s.noteGaps(gaps, leader != "" || s.replica.IsLeader()); elsewhere > 0 {
-		report(elsewhere, ", and a host that may have them does not answer")
+		s.reportGap(elsewhere, ", and a host that may have them does not answer")
 	} else {
 		s.host.Problems.Clear(health.CopyIncomplete, s.name())
 	}

@@ -3,9 +3,11 @@ package placement
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/copies"
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
 
@@ -15,9 +17,11 @@ func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 	return h != nil && h.takes() && !h.Declines && isCurrent(leader, name)
 }
 
-// mayRelieve is mayLead for a transfer that only balances leaders.
+// mayRelieve is mayLead for a transfer that only balances leaders. A host that copies is too busy for that.
 func (c *Cell) mayRelieve(leader *replicas.Status, name replicas.MemberName) bool {
-	return c.mayLead(leader, name) && !c.host(name.HostID()).Slow && !c.host(name.HostID()).Crashes
+	h := c.host(name.HostID())
+	return c.mayLead(leader, name) && !h.Slow && !h.Crashes &&
+		!slices.ContainsFunc(h.Problems, func(p health.Problem) bool { return p.Code == health.CopyIncomplete })
 }
 
 // successor returns the member that should lead after the present leader: the most current voter on a host that takes

@@ -100,3 +100,11 @@ func TestLeadershipsArePassedOnThroughOtherHosts(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 }
+
+func TestAHostThatCopiesRelievesNoLeader(t *testing.T) {
+	c := cellOf("aa", []int{0, 1}, []int{0, 1})
+	c.Even = true
+	require.Len(t, c.HandOvers(), 1)
+	c.Hosts[1].Problems = []health.Problem{{Code: health.CopyIncomplete, Subject: "slot-9"}}
+	require.Empty(t, c.HandOvers())
+}
