@@ -2,11 +2,13 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/diagnosis"
+	"chasqui/metadata"
 	"chasqui/node/health"
 	"chasqui/node/localcluster"
 )
@@ -31,8 +33,36 @@ func (r *Report) conclude() {
 			h.Healthy, h.Detail = false, fmt.Sprintf("%s; %s", code, h.Detail)
 		}
 	}
+	if r.status != nil {
+		r.Survives = new(r.survival())
+	}
 	r.diagnosis.DropSymptoms()
 	r.Verdict, r.Problems, r.Healthy = r.headline(), r.diagnosis.Findings(), r.diagnosis.Healthy()
+}
+
+// survival does not count on hosts that have not answered this command. The metadata hosts notice a failure later.
+func (r *Report) survival() metadata.Survival {
+	silent, served := map[string]bool{}, false
+	for _, h := range r.Hosts {
+		silent[h.ID] = !h.Answers
+	}
+	status := *r.status
+	status.Slots = slices.Clone(status.Slots)
+	for i := range status.Slots {
+		copies := slices.Clone(status.Slots[i].Replicas)
+		for j := range copies {
+			copies[j].Heard = copies[j].Heard && !silent[copies[j].HostID]
+		}
+		status.Slots[i].Replicas = copies
+	}
+	for i := range status.Edge {
+		served = served || status.Edge[i].Role == metadata.RoleFrontend && !silent[status.Edge[i].ID]
+	}
+	found := status.Survival()
+	if found.Host && !served {
+		found.Text += "; no frontend answers"
+	}
+	return found
 }
 
 // headline renders the verdict with its start time.

@@ -53,6 +53,7 @@ type Report struct {
 	Served metadata.Served `json:"served"`
 
 	now       time.Time
+	status    *metadata.Status // nil if no metadata host answers
 	diagnosis *diagnosis.Diagnosis
 	concerns  []diagnosis.Concern
 	// queuesChecked is false if the queues were not queried, or the query failed.

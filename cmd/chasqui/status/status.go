@@ -107,7 +107,7 @@ func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *R
 		}
 		return nil
 	}
-	r.Served, r.Survives = diagnosis.Served(status), new(status.Survival())
+	r.Served, r.status = diagnosis.Served(status), status
 	r.Queues, r.Level, r.LevelNote = status.Queues, status.Level, status.LevelNote
 	if status.BackupMs != 0 {
 		began := time.UnixMilli(status.BackupMs).UTC()

@@ -245,3 +245,22 @@ func TestColoursFollowTheFieldsAndNotTheWords(t *testing.T) {
 	require.Contains(t, r.problems(paint), "\n<33>WARNING host-down")
 	require.Contains(t, r.summary(paint), "\n<31>queues unknown")
 }
+
+func TestAHostThatHasJustFailedIsNoCopy(t *testing.T) {
+	leader := replicas.Status{HostID: "a", Role: replicas.RoleLeader,
+		Configuration: replicas.Configuration{Voters: []replicas.MemberName{"a", "b", "c"}},
+		Followers:     []replicas.FollowerStatus{{ID: "b", Match: 1}, {ID: "c", Match: 1}}}
+	var slot metadata.SlotStatus
+	for _, its := range []replicas.Status{leader, {HostID: "b"}, {HostID: "c"}} {
+		slot.Replicas = append(slot.Replicas, metadata.ReplicaStatus{HostID: its.HostID, Heard: true, Group: its})
+	}
+	for answers, want := range map[bool]string{
+		true:  "survives the loss of any one machine; no frontend answers",
+		false: "would not survive the loss of a: slot-0 would stop without it: c does not answer",
+	} {
+		r := newReport(time.Now(), []hostReport{{ID: "c", Answers: answers}})
+		r.status = &metadata.Status{Slots: []metadata.SlotStatus{slot}}
+		r.conclude()
+		require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nthe cluster "+want+"\n")
+	}
+}
