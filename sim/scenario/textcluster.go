@@ -106,7 +106,7 @@ func (r *textReader) expandZones(names []string, onlyServers bool) (hosts []stri
 func (r *textReader) readDistance(words []string) (err error) {
 	var d Distance
 	if d.OneWay, err = time.ParseDuration(words[min(1, len(words)-1)]); err != nil {
-		return errors.New(`"distance" needs a time first, as in "distance 40ms zone-1 from zone-2"`)
+		return errors.New(`"distance" needs a time first, with its unit, as in "distance 40ms zone-1 from zone-2"`)
 	}
 	if d.On = words[2:]; len(d.On) == 0 {
 		if r.Network.Far = d.OneWay; r.Topology.Zones == 1 {

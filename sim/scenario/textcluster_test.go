@@ -107,3 +107,11 @@ func TestTheLinesOfTheManualAndTheExamplesCanBeRead(t *testing.T) {
 		assert.Empty(t, warnings, text)
 	}
 }
+
+func TestADeadLetterQueueHasNoProducersUnasked(t *testing.T) {
+	for line, want := range map[string]int{"": 4, "send dead producers=1": 5} {
+		s, _, err := checked(line + "\nqueue jobs dead-letters=dead max-receives=2\nqueue dead")
+		require.NoError(t, err)
+		require.Len(t, s.Workload.Producers, want)
+	}
+}

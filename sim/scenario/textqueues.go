@@ -116,6 +116,7 @@ func (r *textReader) readQueue(words []string) error {
 		return err
 	}
 	var replication, delivery string
+	before := q.DeadLetter
 	if err := (options{
 		"VisibilityTimeout":  timeOption(&q.VisibilitySeconds, time.Second, 1, textSecondsMax),
 		"DelaySeconds":       timeOption(&q.DelaySeconds, time.Second, 0, textSecondsMax),
@@ -139,6 +140,11 @@ func (r *textReader) readQueue(words []string) error {
 	}
 	if (q.DeadLetter == "") != (q.MaxReceives == 0) {
 		return errors.New("dead-letters and max-receives need each other")
+	}
+	if q.DeadLetter != before { // the dead-letter queue gets producers only by a line "send"
+		r.Workload.Producers = slices.DeleteFunc(r.Workload.Producers, func(p workload.Producer) bool {
+			return p.Queue == q.DeadLetter
+		})
 	}
 	q.RetrySecondsMax = max(q.RetrySecondsMax, q.RetrySeconds)
 	q.DedupPerGroup = q.DedupPerGroup || q.FIFO() && q.Partitions > 1
