@@ -63,7 +63,7 @@ func (r *Report) summary(paint painter) string {
 	state := fmt.Sprintf("%s; %s; %s; the cluster is %s", queues, r.versions(), level, healthy(r.Healthy))
 	text := r.Verdict + "\n" + paint(colour, state) + "\n"
 	if r.Survives != nil {
-		text += "the cluster " + r.Survives.Text + "\n"
+		text += "it " + r.Survives.Text + "\n"
 	}
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"

@@ -261,6 +261,6 @@ func TestAHostThatHasJustFailedIsNoCopy(t *testing.T) {
 		r := newReport(time.Now(), []hostReport{{ID: "c", Answers: answers}})
 		r.status = &metadata.Status{Slots: []metadata.SlotStatus{slot}}
 		r.conclude()
-		require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nthe cluster "+want+"\n")
+		require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nit "+want+"\n")
 	}
 }
