@@ -156,7 +156,7 @@ func TestOnATerminal(t *testing.T) {
 		require.NoError(t, command.Start())
 		require.Eventually(t, func() bool { return strings.Count(screen.String(), c.first) == 2 }, patience,
 			10*time.Millisecond, "%s\n%s", c.command, screen)
-		require.Regexp(t, `\x1b\[13AAll hosts are well|\x1b\[4A1 queue`, screen.String(),
+		require.Regexp(t, `\x1b\[14AAll hosts are well|\x1b\[4A1 queue`, screen.String(),
 			"the second is written over the first")
 		require.NoError(t, command.Process.Signal(os.Interrupt))
 		require.NoError(t, command.Wait(), c.command)
