@@ -99,7 +99,7 @@ func (f *facts) findExcess() (found *excess) {
 	return found
 }
 
-// tooManyLost counts the hosts that lack their data at a moment, or are gone for ever.
+// tooManyLost counts the hosts that lack their data at a moment, or are permanently gone.
 func (f *facts) tooManyLost(p peers, faults []span, at time.Duration) *excess {
 	faults = slices.DeleteFunc(slices.Clone(faults), func(s span) bool { return s.from > at })
 	where := func(is func(s span, h int) bool) []int {

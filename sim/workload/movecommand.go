@@ -74,7 +74,7 @@ func (t *thread) typeMove(command ...string) Ending {
 		command = append(command, "--contexts="+moveFolder)
 	}
 	at := t.random.IntN(len(addresses))
-	if silent := slices.Index(addresses, t.silent); silent >= 0 { // that machine may be off for ever
+	if silent := slices.Index(addresses, t.silent); silent >= 0 { // that machine may never return
 		at = (silent + 1) % len(addresses)
 	}
 	command = append(command, "--endpoint=http://"+addresses[at])
