@@ -52,6 +52,8 @@ type Host struct {
 	Slow bool
 	// Crashes is true if it has restarted again and again. Balancing gives it no leadership.
 	Crashes bool
+	// Tiebreaker is true if it hands its leaderships over to equally fit voters. Balancing gives it none.
+	Tiebreaker bool
 	// Free is the free space on its disk in bytes, from its latest heartbeat.
 	Free int64
 	// Declines is true if a replica on the host recently failed to take over as leader, for example because its disk is

@@ -20,21 +20,31 @@ func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 // mayRelieve is mayLead for a transfer that only balances leaders. A host that copies is too busy for that.
 func (c *Cell) mayRelieve(leader *replicas.Status, name replicas.MemberName) bool {
 	h := c.host(name.HostID())
-	return c.mayLead(leader, name) && !h.Slow && !h.Crashes &&
+	return c.mayLead(leader, name) && !h.Slow && !h.Crashes && !h.Tiebreaker &&
 		!slices.ContainsFunc(h.Problems, func(p health.Problem) bool { return p.Code == health.CopyIncomplete })
 }
 
 // successor returns the member that should lead after the present leader: the most current voter on a host that takes
-// leaderships, or "" if there is none.
+// leaderships, or "" if there is none. A tiebreaker comes last, and only if a majority is left without the leader.
+// Otherwise the tiebreaker could only hand the leadership back.
 func (c *Cell) successor(leader *replicas.Status) (best replicas.MemberName) {
 	least := uint64(CaughtUpLagMax) + 1
+	current, tiebreaker := 0, replicas.MemberName("")
 	for _, name := range leader.Configuration.Voters {
+		if isCurrent(leader, name) {
+			current++
+		}
 		if !c.mayLead(leader, name) {
 			continue
 		}
-		if lag := follower(leader, name).Lag; lag < least {
+		if c.host(name.HostID()).Tiebreaker {
+			tiebreaker = name
+		} else if lag := follower(leader, name).Lag; lag < least {
 			best, least = name, lag
 		}
+	}
+	if best == "" && current > len(leader.Configuration.Voters)/2 {
+		return tiebreaker
 	}
 	return best
 }

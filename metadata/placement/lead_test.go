@@ -62,6 +62,14 @@ func TestHandOvers(t *testing.T) {
 		{"not to a host that has just declined", func(c *Cell) { c.Hosts[1].Declines = true }, []string{"0 hand over h2"}},
 		{"not to a slow one", func(c *Cell) { c.Hosts[1].Slow = true }, []string{"0 hand over h2"}},
 		{"not to a host that crashes", func(c *Cell) { c.Hosts[1].Crashes = true }, []string{"0 hand over h2"}},
+		{"not to a tiebreaker", func(c *Cell) { c.Hosts[1].Tiebreaker = true }, []string{"0 hand over h2"}},
+		{"a tiebreaker is the last choice of a drained host", func(c *Cell) {
+			c.Hosts[0].Decided.State, c.Hosts[1].Tiebreaker = catalog.Drained, true
+		}, []string{"0 hand over h2", "1 hand over h2", "2 hand over h2"}},
+		{"and no choice if it could only hand back", func(c *Cell) {
+			c.Hosts[0].Decided.State, c.Hosts[1].Tiebreaker, c.Hosts[2].Full = catalog.Drained, true, true
+			c.Slots[2].Heard[0].Followers[1].AgeMs = time.Minute.Milliseconds()
+		}, []string{"0 hand over h1", "1 hand over h1"}},
 		{"not to a full one", func(c *Cell) { c.Hosts[1].Full = true }, []string{"0 hand over h2"}},
 		{"a slot whose replicas move keeps its leader", func(c *Cell) { c.Slots[0].Add.HostID = "h3" },
 			[]string{"1 hand over h1"}},

@@ -40,7 +40,7 @@ func (w *gapWatch) observe(cell *placement.Cell, now time.Time) {
 	before := w.since
 	w.since = map[string]time.Time{}
 	for i := range cell.Hosts {
-		if h := &cell.Hosts[i]; h.Alive && gaps[h.ID] != "" {
+		if h := &cell.Hosts[i]; h.Alive && gaps[h.ID] != "" && !h.Tiebreaker { // only frontends hear of the pick
 			w.since[h.ID] = cmp.Or(before[h.ID], now)
 		}
 	}

@@ -29,4 +29,6 @@ func TestOneMachineWithALastingGapIsPicked(t *testing.T) {
 	require.Equal(t, "b is 900 entries behind the leader", after(0))
 	cell.Hosts[1].Alive = false
 	require.Empty(t, after(0), "a pod that is down is not ready anyway")
+	cell.Hosts[1].Alive, cell.Hosts[1].Tiebreaker = true, true
+	require.Empty(t, after(0)+after(gapLasts), "a tiebreaker would not hear of it")
 }

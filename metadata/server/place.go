@@ -217,7 +217,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	heard := make([][]replicas.Status, len(v.slots))
 	for _, h := range v.hosts {
 		host := placement.Host{ID: h.ID, Zone: h.Zone, Incarnation: h.Incarnation, Decided: v.decided[h.ID],
-			Silent: now.Sub(s.started)}
+			Silent: now.Sub(s.started), Tiebreaker: s.cfg.Network.IsTiebreaker(h.ID)}
 		if last, ok := s.liveness.of(v.processes[h.ID]); ok {
 			host.Alive, host.Silent = s.liveness.alive(last, now), now.Sub(last.at)
 			host.Full = slices.ContainsFunc(last.info.Problems, func(p health.Problem) bool {

@@ -285,7 +285,7 @@ var kinds = map[Code]kind{
 			"the kernel's log for the reason why its disk has lost or damaged files."},
 	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
 		remedy: "Add hosts, so that no data center and no host has half of the copies. That needs three of each: see " +
-			"\"Several data centers\" in docs/cluster.md. Until then, keep backups at another place."},
+			"docs/data-centers.md. Until then, keep backups at another place."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +

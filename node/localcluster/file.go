@@ -33,6 +33,8 @@ const (
 	Balancer = "balancer"
 	// AllRoles is the role of a process that runs all other roles (chasqui serve).
 	AllRoles = "all"
+	// Tiebreaker is what commands call such a process if it serves no clients (chasqui serve --tiebreaker).
+	Tiebreaker = "tiebreaker"
 )
 
 // File is a local cluster.

@@ -158,6 +158,9 @@ func (t *transport) staggerCampaign(voters []MemberName) {
 		return
 	}
 	turn := (own + int(t.cfg.GroupID)/len(voters)) % len(voters)
+	if t.groups.tiebreaker.Load() {
+		turn = len(voters)
+	}
 	timer := t.groups.host.Clock.NewTimer(turnOf(turn, t.cfg.HeartbeatTimeout))
 	defer timer.Stop()
 	select {

@@ -21,6 +21,7 @@ import (
 //
 // A leader hands over to a voter that stays fitter, and refuses to hand over to a voter that is less fit. A fault that
 // hits all alike makes no voter fitter: a dead host, slow disks everywhere, or a frontend that is cut off.
+// tiebreaker.go decides between voters that are equally fit.
 
 const (
 	// SlowCommit is the time from which a disk is slow. An election then takes seconds, so no leadership moves to a
@@ -92,6 +93,8 @@ type fitness struct {
 	lossy  int           // the further voters with which that works at the moment, over a lossy link
 	commit time.Duration // how long an entry waits for disks; never if the voter has no majority with room
 	disk   diskState
+
+	tiebreaker bool
 }
 
 // fitnessOf returns the fitness of a host, which must have a report. A disk without a report counts as fast.
@@ -106,7 +109,7 @@ func fitnessOf(host string, voters []MemberName, reports map[string]*hostReport)
 			return report.latency
 		}
 	}
-	f := fitness{commit: never, disk: reports[host].disk}
+	f := fitness{commit: never, disk: reports[host].disk, tiebreaker: reports[host].tiebreaker}
 	var others []time.Duration
 	for _, voter := range voters {
 		state := reports[host].links[voter.HostID()]
@@ -165,6 +168,7 @@ type rank struct {
 	fitter, weaker int
 	ahead, behind  int // see roundsAhead
 	barred         int // the rounds that are left of unfitRounds
+	equal          int // see roundsEqual; negative while the voter is spared
 }
 
 // tally counts up to fitterRounds while a condition holds, and twice as fast down while it does not. So a condition
@@ -183,7 +187,8 @@ func (k rank) isUnfit() bool { return k.barred > 0 || k.weaker >= fitterRounds-2
 
 // compare orders possible leaders, the worst first.
 func (k rank) compare(other rank) int {
-	return cmp.Or(cmp.Compare(k.fitter-k.weaker, other.fitter-other.weaker), cmp.Compare(k.links, other.links))
+	return cmp.Or(cmp.Compare(k.fitter-k.weaker, other.fitter-other.weaker), cmp.Compare(k.links, other.links),
+		cmp.Compare(k.keenness(), other.keenness()))
 }
 
 func (g *ranking) of(voter MemberName) rank {
@@ -198,7 +203,7 @@ func (g *ranking) forget(voter MemberName) {
 	delete(g.voters, voter)
 }
 
-// update counts one round, and reports whether a voter is fitter than own.
+// update counts one round, and reports whether another voter should lead.
 func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*hostReport) (beaten bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -216,12 +221,13 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 		if k.barred = max(k.barred-1, 0); k.weaker == fitterRounds || relapses {
 			k.barred = unfitRounds
 		}
-		g.voters[voter], beaten = k, beaten || k.isFitter()
+		k.equal = k.roundsEqual(own)
+		g.voters[voter], beaten = k, beaten || k.isFitter() || k.isRelief()
 	}
 	return beaten
 }
 
-// compareVoters counts one round, and hands the leadership over if another voter is fitter.
+// compareVoters counts one round, and hands the leadership over if another voter should lead.
 func (r *Replica) compareVoters(reports map[string]*hostReport) {
 	voters := r.members.latest().Voters
 	own := fitnessOf(r.cfg.HostID, voters, reports)
@@ -243,6 +249,9 @@ func (r *Replica) compareVoters(reports map[string]*hostReport) {
 		in := r.currentRaft()
 		to, err := r.successor(in, "")
 		its := r.ranking.of(to)
+		if err == nil && !its.isFitter() && its.isRelief() {
+			r.handOverToEqual(ctx, to)
+		}
 		if err != nil || !its.isFitter() {
 			return // the fitter voter has not caught up yet
 		}

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -50,6 +51,7 @@ type Groups struct {
 	space          spaceMonitor
 	heartbeats     heartbeatBatcher
 	links          links
+	tiebreaker     atomic.Bool
 	tasks          *node.Tasks
 	resolve        func(hostID string) (address string, ok bool)
 
@@ -106,6 +108,7 @@ func (n *Groups) Start(cfg Config, machine StateMachine) (*Replica, error) {
 	}
 	n.lifecycleMu.Lock()
 	defer n.lifecycleMu.Unlock()
+	cfg.Preferred = cfg.Preferred && !n.tiebreaker.Load()
 	number := cfg.number()
 	if err := n.checkStopped(number); err != nil {
 		return nil, err

@@ -154,6 +154,7 @@ func (n *Groups) handleCampaign(call *rpc.Call) {
 		err = r.checkCampaign(term)
 	}
 	if err == nil {
+		r.ranking.spare(MemberName(header.ID))
 		_, err = in.transport.deliver(call.Context(), raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}})
 	}
 	if err != nil {

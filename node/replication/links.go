@@ -254,7 +254,8 @@ func (l *links) peerReports() map[string]*hostReport {
 
 // ownReport describes the disk and the links of this host.
 func (l *links) ownReport() *hostReport {
-	own := &hostReport{latency: l.groups.journal.Latency(), full: l.groups.Space().State == SpaceFull}
+	own := &hostReport{latency: l.groups.journal.Latency(), full: l.groups.Space().State == SpaceFull,
+		tiebreaker: l.groups.tiebreaker.Load()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if own.disk = l.stalls.state(); l.groups.host.Problems.Has(health.ReadsFail, "") {

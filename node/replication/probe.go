@@ -13,7 +13,8 @@ import (
 //	request:   host id | padding
 //	response:  process id(8) | padding | latency in ns(8) | disk(1) | count(4) | for each link: host id, state(1)
 //
-// The lowest bit of disk is hostReport.full, and the next two are hostReport.disk. Level 10 knows only the first.
+// The lowest bit of disk is hostReport.full, the next two are hostReport.disk, and the fourth is hostReport.tiebreaker.
+// Level 10 knows only the first.
 //
 // The response to an empty request is only the process id. Versions before level 10 give that response to any request,
 // so probes need no level.
@@ -24,6 +25,8 @@ type hostReport struct {
 	full    bool          // its disk is full
 	disk    diskState
 	links   map[string]linkState // by host id
+
+	tiebreaker bool
 }
 
 // linkState has flags for the calls of the reporting host to another host (out), and for the calls back (in).
@@ -67,7 +70,7 @@ func (n *Groups) handleProcessID(call *rpc.Call) {
 	report := n.links.ownReport()
 	e.bytes(padding)
 	e.u64(uint64(report.latency))
-	e.u8(flags(report.full, false) | byte(report.disk)<<1)
+	e.u8(flags(report.full, false) | byte(report.disk)<<1 | flags(report.tiebreaker, false)<<3)
 	e.u32(uint32(len(report.links)))
 	for _, id := range slices.Sorted(maps.Keys(report.links)) {
 		e.bytes([]byte(id))
@@ -83,7 +86,7 @@ func decodeProbeResponse(body []byte) *hostReport {
 	d.bytes()
 	report := &hostReport{latency: time.Duration(d.u64()), links: map[string]linkState{}}
 	disk := d.u8()
-	report.full, report.disk = disk&1 != 0, diskState(disk>>1&3)
+	report.full, report.disk, report.tiebreaker = disk&1 != 0, diskState(disk>>1&3), disk>>3&1 != 0
 	for range min(d.u32(), reportedLinksMax) {
 		id := string(d.bytes())
 		report.links[id] = linkState(d.u8())

@@ -107,8 +107,8 @@ func adviseCopy(err error, name string) error {
 
 // Found makes the network take part in founding a cluster, and respond to the other founders. hosts are the founders
 // without their fingerprints, and self is the index of this one. secret is the token's secret; it may be nil if the
-// host has confirmed before. shared is a file that the first host has, and that all others get. The files are on the
-// disk of the network's host.
+// host has confirmed before. shared is a file that the first host has, and that all others but a tiebreaker get.
+// The files are on the disk of the network's host. Only a tiebreaker itself needs to have its role in hosts.
 func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*Founding, error) {
 	if len(hosts) > foundersMax {
 		return nil, fmt.Errorf("%d hosts cannot found a cluster together: %d can", len(hosts), foundersMax)
@@ -229,6 +229,8 @@ type foundingStatus struct {
 	Over      bool
 	// Shared is the content of the shared file. Only founders with a confirmed key get it, until the cluster is founded.
 	Shared []byte
+	// Tiebreaker says that the host has TiebreakerRoles. Earlier programs cannot found a cluster with such a host.
+	Tiebreaker bool
 
 	key string // the fingerprint of the host's key, which the connection has proved
 }
@@ -260,7 +262,8 @@ func (f *Founding) setWaitReason(i int, why string) { f.set(func() { f.obstacles
 func (f *Founding) ask(ctx context.Context, i int) (*foundingStatus, error) {
 	self, other := &f.hosts[f.self], &f.hosts[i]
 	a, err := f.network.askFounder(ctx, other.Address, func(key string) *foundingStatus {
-		return &foundingStatus{ID: self.ID, Proof: proofOf(f.secret, "asks", self.ID, self.Fingerprint, key)}
+		return &foundingStatus{ID: self.ID, Proof: proofOf(f.secret, "asks", self.ID, self.Fingerprint, key),
+			Tiebreaker: f.isTiebreaker()}
 	})
 	if err != nil {
 		return nil, err
@@ -285,9 +288,26 @@ func (f *Founding) ask(ctx context.Context, i int) (*foundingStatus, error) {
 	return a, nil
 }
 
+func (f *Founding) isTiebreaker() bool { return f.hosts[f.self].Role == TiebreakerRoles }
+
+// addTiebreaker gives the tiebreaker its role in keys. It returns false if there are several.
+func (f *Founding) addTiebreaker(accounts []*foundingStatus, keys []Pin) bool {
+	for i, a := range accounts {
+		if a == nil || !a.Tiebreaker {
+			continue
+		}
+		if at := slices.IndexFunc(keys, func(p Pin) bool { return p.Role == TiebreakerRoles }); at >= 0 {
+			f.setWaitReason(i, "it was started with --tiebreaker, and so was "+keys[at].ID+": start one of them without")
+			return false
+		}
+		keys[i].Role = TiebreakerRoles
+	}
+	return true
+}
+
 // errReplaced means that two hosts have seen different keys of the same host.
 var errReplaced = errors.New("it knows another key of a host than this one does: a data folder was emptied while the " +
-	"cluster was founded. Stop all of them. If none has a file " + foundersName +
+	"cluster was founded, or --tiebreaker was changed. Stop all of them. If none has a file " + foundersName +
 	" in its data folder, empty all these folders and begin again")
 
 // advance moves to the next state if the founders' statuses allow it. The new state is durable before others see it.
@@ -337,6 +357,7 @@ func (f *Founding) agree(accounts []*foundingStatus, keys []Pin) bool {
 
 // confirm makes the host accept the keys of the others forever, if all have answered. The first host does so first,
 // and shares its file only then. So every host that has confirmed has the file, and it is not lost with the first host.
+// A tiebreaker does not get the file.
 func (f *Founding) confirm(accounts []*foundingStatus) error {
 	keys := slices.Clone(f.hosts)
 	for i, a := range accounts {
@@ -347,14 +368,19 @@ func (f *Founding) confirm(accounts []*foundingStatus) error {
 			return nil
 		}
 	}
-	if !f.agree(accounts, keys) {
+	if !f.addTiebreaker(accounts, keys) || !f.agree(accounts, keys) {
 		return nil
 	}
 	if slices.ContainsFunc(accounts, func(a *foundingStatus) bool { return a != nil && a.Over }) {
 		return ErrDataLost
 	}
 	disk := f.network.host.Disk
-	if first := accounts[0]; first != nil {
+	if first := accounts[0]; first != nil && f.isTiebreaker() {
+		if len(first.Confirmed) == 0 {
+			f.setWaitReason(0, "it confirms first")
+			return nil
+		}
+	} else if first != nil {
 		if len(first.Shared) == 0 {
 			f.setWaitReason(0, "it confirms first")
 			return nil
@@ -393,14 +419,17 @@ func (f *Founding) answer(question *foundingStatus) *foundingStatus {
 	f.mu.Lock()
 	confirmed, over := f.confirmed, f.over
 	f.mu.Unlock()
-	known := slices.ContainsFunc(confirmed, func(p Pin) bool { return p.Fingerprint == question.key })
+	at := slices.IndexFunc(confirmed, func(p Pin) bool { return p.Fingerprint == question.key })
+	known := at >= 0
 	if !known && (over || !f.proves(question.Proof, "asks", question.ID, question.key, f.network.key)) {
 		return &foundingStatus{Over: over}
 	}
 	self := f.hosts[f.self]
 	a := &foundingStatus{ID: self.ID, Founders: addressesOf(f.hosts), Confirmed: confirmed, Over: over}
 	a.Proof = proofOf(f.secret, "answers", self.ID, self.Fingerprint, question.key)
-	if known && !over { // then all have the file, and a founder's key may have been revoked since
+	a.Tiebreaker = f.isTiebreaker()
+	shares := known && confirmed[at].Role != TiebreakerRoles && !question.Tiebreaker && !a.Tiebreaker
+	if shares && !over { // then all have the file, and a founder's key may have been revoked since
 		var err error
 		if a.Shared, err = identity.ReadFile(f.network.host.Disk, f.shared, sharedBytesMax); err != nil {
 			f.network.host.Log.Error("the file for other hosts cannot be read", "file", f.shared, "error", err)
@@ -456,11 +485,14 @@ func (n *Network) answerFounder(conn *tls.Conn) error {
 
 // Fields implements msgpack.Record.
 func (a *foundingStatus) Fields(f *msgpack.Fields) {
-	f.Begin(6)
+	later := f.Begin(6, a.Tiebreaker)
 	f.String(&a.ID, textBytesMax)
 	f.Bytes(&a.Proof, secretBytesMax)
 	f.String(&a.Founders, foundersMax*textBytesMax)
 	msgpack.List(f, &a.Confirmed, KnownMax, pin)
 	f.Bool(&a.Over)
 	f.Bytes(&a.Shared, sharedBytesMax)
+	if later > 0 {
+		f.Bool(&a.Tiebreaker)
+	}
 }

@@ -134,6 +134,8 @@ type founders struct {
 	pins    []Pin
 	disks   []*memdisk.Disk
 	hosts   []*founder
+
+	tiebreakers [3]bool
 }
 
 // founder is a running host.
@@ -167,12 +169,16 @@ func (f *founders) start(i int, secret string, crashAt int) error {
 	if crashAt == 0 {
 		host.Disk = f.disks[i]
 	}
-	network, err := Resume(host, f.pins[i])
+	pins := slices.Clone(f.pins)
+	if f.tiebreakers[i] {
+		pins[i].Role = TiebreakerRoles
+	}
+	network, err := Resume(host, pins[i])
 	if err != nil {
 		cancel()
 		return err
 	}
-	founding, err := network.Found(f.pins, i, []byte(secret), sharedName)
+	founding, err := network.Found(pins, i, []byte(secret), sharedName)
 	require.NoError(f.t, err)
 	founding.MakeShared = func() error { return identity.WriteFile(host.Disk, sharedName, []byte("ring")) }
 	listener, err := network.Listen(f.pins[i].Address)
@@ -233,8 +239,15 @@ func (f *founders) requireFounded() {
 	for i, h := range f.hosts {
 		require.True(f.t, h.founding.Done(), "%s still waits for %s", f.pins[i].ID, h.founding.WaitingFor())
 		shared, err := identity.ReadFile(f.disks[i], sharedName, 10)
-		require.NoError(f.t, err)
-		require.Equal(f.t, "ring", string(shared))
+		if f.tiebreakers[i] {
+			require.ErrorIs(f.t, err, fs.ErrNotExist)
+		} else {
+			require.NoError(f.t, err)
+			require.Equal(f.t, "ring", string(shared))
+		}
+		for other, is := range f.tiebreakers {
+			require.Equal(f.t, is, h.network.IsTiebreaker(f.pins[other].ID))
+		}
 		require.Len(f.t, h.network.MetadataHosts(), 3)
 	}
 }
@@ -255,6 +268,36 @@ func TestHostsWaitForTheLastOne(t *testing.T) {
 		require.NoError(t, f.start(1, "", 0), "a restart needs no token")
 		f.requireFounded()
 	})
+}
+
+func TestOneFounderMayBeATiebreaker(t *testing.T) {
+	for _, mistaken := range []int{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFounders(t)
+			f.tiebreakers = [3]bool{false, true, true}
+			for i := range f.hosts {
+				require.NoError(t, f.start(i, "secret", 0))
+			}
+			time.Sleep(4*foundingPause + time.Millisecond)
+			for _, h := range f.hosts {
+				require.Contains(t, h.founding.WaitingFor(), "it was started with --tiebreaker, and so was")
+			}
+			f.stop(mistaken)
+			f.tiebreakers[mistaken] = false
+			require.NoError(t, f.start(mistaken, "secret", 0))
+			f.requireFounded()
+		})
+	}
+}
+
+func TestTheSharedFileIsNotSentToATiebreaker(t *testing.T) {
+	disk := memdisk.New()
+	require.NoError(t, identity.WriteFile(disk, sharedName, []byte("ring")))
+	pins := []Pin{{}, {Fingerprint: "b"}, {Fingerprint: "c", Peer: rpc.Peer{Role: TiebreakerRoles}}}
+	f := &Founding{network: &Network{host: node.Host{Disk: disk}}, hosts: pins, confirmed: pins, shared: sharedName}
+	require.NotEmpty(t, f.answer(&foundingStatus{key: "b"}).Shared)
+	require.Empty(t, f.answer(&foundingStatus{key: "b", Tiebreaker: true}).Shared, "it has restarted with the flag")
+	require.Empty(t, f.answer(&foundingStatus{key: "c"}).Shared, "it has restarted without the flag")
 }
 
 // A host may crash before any change that it makes on its disk. It goes on where it was.

@@ -189,6 +189,13 @@ func (n *Network) Addresses(host rpc.Peer) (addresses []string) {
 	return addresses
 }
 
+// IsTiebreaker reports whether the host with an id is known as a tiebreaker. n may be nil.
+func (n *Network) IsTiebreaker(id string) bool {
+	return n != nil && slices.ContainsFunc(n.MetadataPins(), func(p Pin) bool {
+		return p.ID == id && p.Role == TiebreakerRoles
+	})
+}
+
 // Frontends returns the addresses of the frontends that are known, in order.
 func (n *Network) Frontends() (addresses []string) {
 	n.mu.Lock()

@@ -34,6 +34,8 @@ const (
 	AllRoles = "backend+frontend+balancer"
 	// ManagerRoles are the roles of the first hosts of a further cell.
 	ManagerRoles = Manager + "+" + AllRoles
+	// TiebreakerRoles are the roles of the machine at a third place. It is no frontend, so no host gives it the keyring.
+	TiebreakerRoles = MetadataHost + "+" + BackendHost + "+" + Operator
 )
 
 // Pin binds a key to an identity and an address. A file of pins has one line for each:

@@ -202,6 +202,8 @@ const (
 	Balances = 11
 	// WholeCopies adds MemberStatus.Zone and EdgeResponse.Gap, and lets "host give-up" keep several replicas of a slot.
 	WholeCopies = 11
+	// Tiebreakers lets a machine join that leads only when it must. Earlier managers would give it leaderships.
+	Tiebreakers = 11
 	// RecentQueues lets caches refresh their records with metadata.MethodRecentQueue.
 	RecentQueues = 11
 	// SpilledSettings applies changes of the retention and of a FIFO delay to spilled messages as to resident ones.
