@@ -16,5 +16,6 @@
 //
 // Reading order: take.go, save.go and gaps.go make a backup, survey.go reads it, and restore.go, queues.go, fill.go,
 // lane.go and logs.go restore it. manifest.go, catalog.go, keys.go and store.go have the format, and earlier.go what
-// differs during an upgrade. Package backend/backup/s3 has the [Store] for buckets.
+// differs during an upgrade. rotate.go, turn.go, newest.go and place.go make, delete and find dated backups.
+// Package backend/backup/s3 has the [Store] for buckets.
 package backup

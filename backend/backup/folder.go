@@ -12,7 +12,7 @@ import (
 	"chasqui/node"
 )
 
-// Folder is a Store in a folder of a disk.
+// Folder is a Place in a folder of a disk.
 type Folder struct {
 	disk node.Disk
 	name string
@@ -53,6 +53,29 @@ func (f *Folder) Open(_ context.Context, name string) (io.ReadCloser, error) {
 func (f *Folder) Remove(_ context.Context, name string) error {
 	return f.disk.Remove(path.Join(f.name, name))
 }
+
+// Make creates the folder durably, unless it exists.
+func (f *Folder) Make() error {
+	if _, err := f.disk.List(f.name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := f.disk.MakeDir(f.name); err != nil {
+		return err
+	}
+	return f.disk.SyncDir(path.Dir(f.name))
+}
+
+// List implements Place.
+func (f *Folder) List(context.Context) ([]string, error) {
+	names, err := f.disk.List(f.name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return names, err
+}
+
+// Below implements Place.
+func (f *Folder) Below(name string) Place { return NewFolder(f.disk, path.Join(f.name, name)) }
 
 // Unused returns an error if something is in the folder.
 func (f *Folder) Unused() error {

@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/level/feature"
+	"chasqui/node/rpc"
 )
 
 // Reporter reports progress to the operator. Its functions may be called concurrently.
@@ -133,7 +134,13 @@ func isRefusal(err error) bool {
 			return true
 		}
 	}
-	return needsLevel(err)
+	return needsLevel(err) || isForbidden(err)
+}
+
+// isForbidden reports whether a host has refused a call because the caller's key lacks the right.
+func isForbidden(err error) bool {
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && remote.Code == rpc.CodeForbidden
 }
 
 // persist calls try until it succeeds, fails permanently, or the duration most has passed.

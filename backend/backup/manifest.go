@@ -102,11 +102,13 @@ func (m *Manifest) write(ctx context.Context, store Store) error {
 	return nil
 }
 
+var errNoManifest = errors.New("there is no " + ManifestName + ": this is no backup, or one that was interrupted")
+
 // ReadManifest returns the manifest of a backup.
 func ReadManifest(ctx context.Context, store Store) (*Manifest, error) {
 	from, err := store.Open(ctx, ManifestName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no %s: this is no backup, or one that was interrupted", ManifestName)
+		return nil, errNoManifest
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", ManifestName, err)
@@ -115,7 +117,9 @@ func ReadManifest(ctx context.Context, store Store) (*Manifest, error) {
 	text, err := io.ReadAll(io.LimitReader(from, manifestBytesMax))
 	m := &Manifest{}
 	if err == nil {
-		err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m)
+		if err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m); err != nil {
+			err = fmt.Errorf("%w: %w", errDamaged, err)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", ManifestName, err)

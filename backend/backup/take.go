@@ -41,11 +41,21 @@ type TakeResult struct {
 	*Manifest
 	// Lacks describes what is missing or wrong in the backup. It is nil if the backup is complete.
 	Lacks error `json:"-"`
+	key   key
 }
 
 // Take makes a backup in an unused store. It starts over if a host that has captured a slot dies. If several backups
 // write to one store, the first that writes its manifest succeeds, and the others remove only their own files.
 func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, error) {
+	made, err := in.takeUnnoted(ctx, store)
+	if err == nil && made.Lacks == nil && made.HasIdentities() { // as all backups from feature.CatalogBackups on
+		made.Lacks = in.noteMade(ctx, made.Manifest)
+	}
+	return made, err
+}
+
+// takeUnnoted is Take without the record in the catalog.
+func (in *Installation) takeUnnoted(ctx context.Context, store Store) (*TakeResult, error) {
 	level, shards, err := in.check(ctx)
 	if err != nil {
 		return nil, err
@@ -55,13 +65,10 @@ func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, err
 		t := &taking{Installation: in, store: store, level: level, shards: shards, acceptsDoubt: doubted,
 			arrived: map[queue.PartitionID]uint64{}, aside: map[queue.PartitionID]bool{}}
 		if err = t.run(ctx); err == nil {
-			if t.lacks == nil && level >= feature.CatalogBackups {
-				t.lacks = in.noteMade(ctx, &t.manifest)
-			}
-			return &TakeResult{&t.manifest, t.lacks}, nil
+			return &TakeResult{&t.manifest, t.lacks, t.key}, nil
 		}
 		t.discard(ctx)
-		if attempt == attemptsMax || ctx.Err() != nil || errors.Is(err, errStore) {
+		if attempt == attemptsMax || ctx.Err() != nil || errors.Is(err, errStore) || isForbidden(err) {
 			return nil, err
 		}
 		doubted = doubted || errors.Is(err, errDoubtfulGap)

@@ -66,6 +66,7 @@ var drills = map[string]func(*drill){
 	"messages-locked keys": keysLost,
 	"replica-missing lost": diskLost,
 	"restore-unfinished":   restoreUnfinished,
+	"backup-fails":         backupFails,
 	"host-down":            hostStopped("backend-3"),
 	"replica-missing":      hostStopped("backend-3"),
 	"metadata-unreachable": hostStopped("metadata-1"),

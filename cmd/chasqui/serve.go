@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/cmd/chasqui/datadir"
@@ -52,6 +53,8 @@ type serveCommand struct {
 	backlogFlags     `embed:""`
 	replicaFlags     `embed:""`
 	adminFlags       `embed:""`
+
+	commands.BackupSchedule `embed:""`
 }
 
 // Help is shown by chasqui serve --help.
@@ -98,7 +101,7 @@ func (c *serveCommand) Validate() error {
 		return fmt.Errorf("--listen %s: %w", c.Listen, err)
 	}
 	return cmp.Or(c.apiFlags.Validate(), c.certificateFlags.Validate(), c.proxyFlags.Validate(), c.catalogFlags.Validate(),
-		c.backlogFlags.Validate(),
+		c.backlogFlags.Validate(), c.CheckBackups(c.Data),
 		c.replicaFlags.Validate())
 }
 
@@ -143,6 +146,8 @@ func (c *serveCommand) run(g *cli.Global) error {
 	starting.Go("start all roles", func(ctx context.Context) {
 		if err := m.start(ctx); err != nil && ctx.Err() == nil {
 			p.fail(err)
+		} else if err == nil {
+			c.RunBackups(ctx, g, p.host, c.Data)
 		}
 	})
 	return p.await()

@@ -145,6 +145,7 @@ type Backups struct {
 	Filled []byte
 	// Unfinished says that queues of this backup may be closed.
 	Unfinished bool
+	Turns      BackupTurns
 }
 
 // filledBytesMax is room for the queues of all shards.
@@ -152,13 +153,16 @@ const filledBytesMax = 512 << 10
 
 // Fields implements msgpack.Record.
 func (b *Backups) Fields(f *msgpack.Fields) {
-	f.Begin(6)
+	later := f.Begin(6, b.Turns.Version != 0 && f.ReaderKnows(feature.DatedBackups))
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.Restored)
 	f.Int64(&b.RestoredMs)
 	msgpack.Number(f, &b.Identities, math.MaxInt32)
 	f.Bytes(&b.Filled, filledBytesMax)
 	f.Bool(&b.Unfinished)
+	if later > 0 {
+		f.Record(&b.Turns)
+	}
 }
 
 // Backups returns what the catalog remembers of backups. It must not be changed.
@@ -174,6 +178,9 @@ const (
 	IdentitiesRestored
 	QueuesFilled
 	RestoreEnded
+	// TurnHeld begins or renews the turn whose id is BackupNote.Backup, and TurnEnded ends it.
+	TurnHeld
+	TurnEnded
 )
 
 // NotedIdentitiesMax bounds BackupNote.Identities.
@@ -190,17 +197,26 @@ type BackupNote struct {
 	Identities []*Identity
 	// Filled takes the place of Backups.Filled.
 	Filled []byte
+	// IfVersion is the BackupTurns.Version at which a turn may begin. Place is recorded unless it is zero.
+	IfVersion uint64
+	Place     BackupPlace
 }
 
 // Fields implements msgpack.Record.
 func (n *BackupNote) Fields(f *msgpack.Fields) {
-	f.Begin(6)
-	msgpack.Number(f, &n.Step, uint64(RestoreEnded))
+	later := f.Begin(6, n.IfVersion != 0, n.Place != BackupPlace{})
+	msgpack.Number(f, &n.Step, uint64(TurnEnded))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
 	msgpack.Number(f, &n.From, math.MaxInt32)
 	msgpack.Pointers(f, &n.Identities, NotedIdentitiesMax)
 	f.Bytes(&n.Filled, filledBytesMax)
+	if later > 0 {
+		f.Uint64(&n.IfVersion)
+	}
+	if later > 1 {
+		f.Record(&n.Place)
+	}
 }
 
 func (n *BackupNote) validate() error {
@@ -220,6 +236,8 @@ func (n *BackupNote) validate() error {
 func (c *Catalog) noteBackup(n *BackupNote) *Result {
 	b := &c.backups
 	switch {
+	case n.Step >= TurnHeld:
+		return b.Turns.note(n)
 	case n.Step == BackupMade:
 		b.LatestMs = max(b.LatestMs, c.nowMs-n.AgeMs)
 	case n.Step == RestoreBegun:
@@ -233,6 +251,7 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		b.Filled = n.Filled
 	case n.Step == RestoreEnded:
 		b.Unfinished = false
+		b.Turns.Places = nil // the backups so far lack the restored queues, so the next backup is due
 	default:
 		if c.identities.changes.Len()+len(n.Identities) > 2*IdentitiesMax {
 			return refused(LimitReached, "the catalog has too many accounts, users and keys")

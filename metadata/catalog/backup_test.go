@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
 )
 
 // restoredCatalog returns a function that applies a command to a catalog which comes from a snapshot each time.
@@ -17,7 +18,7 @@ func restoredCatalog(t *testing.T) (*Catalog, func(*Command) *Result) {
 		_, err := c.Snapshot().WriteTo(&snapshot)
 		require.NoError(t, err)
 		require.NoError(t, c.Restore(&snapshot))
-		c.Level, command.Actor = feature.CatalogBackups, &Actor{}
+		c.Level, command.Actor = max(feature.CatalogBackups, command.Level()), &Actor{}
 		return c.Apply(1_700_000_000_000, [][]byte{command.Encode()})[0].(*Result)
 	}
 	apply(&Command{Kind: KindRegisterHost, Host: Host{ID: "h", Incarnation: 1, Address: "h:1"}})
@@ -80,4 +81,31 @@ func TestOnlyPartitionsThatAreThereHaveBeenSplit(t *testing.T) {
 			Imported: ImportedFields{Grown: grown},
 			Patch:    Patch{Given: []string{"Delivery"}, Values: Attributes{Delivery: DeliverExactlyOnce}}}).Code)
 	}
+}
+
+func TestOneBackupHasTheTurn(t *testing.T) {
+	c, apply := restoredCatalog(t)
+	note := func(step BackupStep, id, version, place uint64) Code {
+		command := &Command{Kind: KindNoteBackup,
+			Note: BackupNote{Step: step, Backup: id, IfVersion: version, Place: BackupPlace{ID: place}}}
+		require.Equal(t, feature.DatedBackups, command.Level())
+		return apply(command).Code
+	}
+	before := c.LastVersion()
+	require.Equal(t, OK, note(TurnHeld, 7, 0, 0))
+	require.Equal(t, Conflict, note(TurnHeld, 8, 0, 0))
+	require.Equal(t, OK, note(TurnHeld, 7, 0, 0), "a renewal")
+	require.Equal(t, Conflict, note(TurnHeld, 8, 1, 0), "it has missed the renewal")
+	require.Equal(t, OK, note(TurnHeld, 8, 2, 0))
+	require.Equal(t, Conflict, note(TurnEnded, 7, 0, 0))
+	for place := range uint64(2 * backupPlacesMax) {
+		require.Equal(t, OK, note(TurnHeld, 8, 2, place))
+	}
+	require.Equal(t, OK, note(TurnEnded, 8, 0, 0))
+	require.Equal(t, Conflict, note(TurnHeld, 8, 2, 0), "a late renewal")
+	known := c.Backups()
+	require.Equal(t, []uint64{7, 0, 2}, []uint64{known.Turns.Cluster, known.Turns.Holder, known.Turns.Count})
+	require.Len(t, known.Turns.Places, backupPlacesMax)
+	require.Equal(t, before, c.LastVersion(), "the audit trail has no turns")
+	require.Equal(t, msgpack.Encode(&Backups{}), msgpack.EncodeFor(feature.DatedBackups-1, &known))
 }

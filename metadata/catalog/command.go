@@ -156,6 +156,8 @@ func (c *Command) Level() int {
 		}
 	}
 	switch {
+	case c.Note.Step >= TurnHeld:
+		return feature.DatedBackups
 	case c.Kind == KindNoteRemoval:
 		return feature.Removals
 	case c.Identity.Caps.Any(), slices.ContainsFunc(c.Note.Identities, func(i *Identity) bool { return i.Caps.Any() }):

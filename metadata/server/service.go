@@ -280,7 +280,8 @@ func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error)
 	}
 	var backups catalog.Backups
 	cs.machine.read(func(c *catalog.Catalog) { backups = c.Backups() })
-	return msgpack.Encode(&backups), nil
+	level, _ := ctx.Value(callerLevelKey{}).(int)
+	return msgpack.EncodeFor(level, &backups), nil
 }
 
 // subscriptionsAtOnce bounds the subscriptions in one response. Each can have a large filter policy.

@@ -158,6 +158,8 @@ const (
 	StateMismatch Code = "state-mismatch"
 	// GroupStopped: a group of replicas cannot apply an entry of its log, so nothing that it keeps can be used.
 	GroupStopped Code = "group-stopped"
+	// BackupFails: a scheduled backup has failed or is incomplete, or old backups cannot be deleted.
+	BackupFails Code = "backup-fails"
 	// RestoreUnfinished: queues of a backup are closed or missing, because its restoration runs or has failed.
 	RestoreUnfinished Code = "restore-unfinished"
 	// SlotsUnassigned: fewer backend hosts have registered than the cluster needs to begin.
@@ -371,6 +373,8 @@ var kinds = map[Code]kind{
 	IssuerUnreadable: {severity: Notice, category: CategoryIssuer,
 		remedy: "Check that frontends reach the issuer, and trust its certificate (--issuer-ca). Keys that were read " +
 			"before stay in use for a day. The next attempt follows within a minute."},
+	BackupFails: {severity: Warning, advance: true,
+		remedy: "Remove the cause named above, or correct --backup-to. The host tries again by itself."},
 	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
 	SecretLost: {severity: Warning, ofQueue: true, remedy: "Set the secret again, with the command named above."},

@@ -67,7 +67,8 @@ func (o *object) Read(p []byte) (n int, err error) {
 			break
 		}
 	}
-	return 0, fmt.Errorf("after %d of %d bytes: %w", o.at, o.size, err)
+	// The error is not wrapped: io.ErrUnexpectedEOF of a connection would look like a damaged file.
+	return 0, fmt.Errorf("after %d of %d bytes: %v", o.at, o.size, err)
 }
 
 // follow switches to the object that continues the file, or returns io.EOF.

@@ -13,6 +13,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -42,7 +43,7 @@ type Bucket struct {
 	partsMax       int // of an object
 }
 
-var _ backup.Store = (*Bucket)(nil)
+var _ backup.Place = (*Bucket)(nil)
 
 // Open returns the Bucket for place, which is BUCKET/PREFIX. Region, credentials and endpoint are found as the AWS CLI
 // finds them. say reports requests that get no answer.
@@ -83,6 +84,44 @@ func (b *Bucket) Unused(ctx context.Context) error {
 		return fmt.Errorf("s3://%s/%s is in use: each backup needs its own prefix", b.bucket, b.prefix)
 	}
 	return nil
+}
+
+// namesMax bounds a listing.
+const namesMax = 1_000_000
+
+// List implements backup.Place.
+func (b *Bucket) List(ctx context.Context) (names []string, err error) {
+	pages := sdk.NewListObjectsV2Paginator(b.client,
+		&sdk.ListObjectsV2Input{Bucket: &b.bucket, Prefix: &b.prefix, Delimiter: aws.String("/")})
+	add := func(key *string) {
+		if name := strings.TrimSuffix(strings.TrimPrefix(aws.ToString(key), b.prefix), "/"); name != "" {
+			names = append(names, name)
+		}
+	}
+	for pages.HasMorePages() {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, folder := range page.CommonPrefixes {
+			add(folder.Prefix)
+		}
+		for _, file := range page.Contents {
+			add(file.Key)
+		}
+		if len(names) > namesMax {
+			return nil, fmt.Errorf("the prefix has more than %d names: give backups their own prefix", namesMax)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil // a folder may be on two pages
+}
+
+// Below implements backup.Place.
+func (b *Bucket) Below(name string) backup.Place {
+	below := *b
+	below.prefix += name + "/"
+	return &below
 }
 
 // Open returns a reader for a file.

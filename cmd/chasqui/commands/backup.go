@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"chasqui/backend"
 	"chasqui/backend/backup"
@@ -17,10 +16,15 @@ import (
 	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/secure"
 )
 
 type backupCommand struct {
-	To                   string `arg:"" help:"New folder, or s3://BUCKET/PREFIX." placeholder:"FOLDER"`
+	To string `arg:"" help:"New folder, or s3://BUCKET/PREFIX. With --keep, the place of all backups." placeholder:"FOLDER"`
+
+	Keep  *int           `help:"Write a dated backup below the place, check it, and keep this many good backups." placeholder:"N"`
+	Every *time.Duration `help:"With --keep: do nothing if the current period, such as 1d, has its backup." placeholder:"DURATION"`
+
 	access.FrontendFlags `embed:""`
 	access.AdminCommand  `embed:""`
 }
@@ -31,6 +35,10 @@ func (*backupCommand) Help() string {
 keys, and all messages that were acknowledged before its start and not deleted before its end. Each backup needs
 its own folder. Without its manifest.json it is not complete.
 
+With --keep the command deletes only this cluster's dated backups, and only after the new backup has passed its check.
+Incomplete backups (exit code 8) are counted apart. With --every, several machines can run the same command as often
+as they like, and each period gets one backup.
+
 The keyring encrypts messages and secrets, and signs the backup. It is not in the backup: keep a copy elsewhere
 (chasqui keyring export).
 
@@ -40,17 +48,47 @@ with the same API.
 Examples:
 
     chasqui backup /mnt/backups/2026-12-21 --data ./cluster
+    chasqui backup /mnt/backups --keep 7 --every 1d --data ./cluster
     chasqui backup s3://backups/chasqui/2026-12-21 --metadata 10.0.0.1:9351`
+}
+
+// Validate is called with the command line.
+func (c *backupCommand) Validate() error {
+	switch {
+	case c.Every != nil && c.Keep == nil:
+		return errors.New("--every needs --keep, the number of backups to keep")
+	case c.Keep != nil && c.To == "":
+		return errors.New("the place of the backups is empty: name a folder, or s3://BUCKET/PREFIX")
+	}
+	return checkRotation("--", c.Keep, c.Every)
+}
+
+// checkRotation checks the flags for dated backups, whose names begin with prefix.
+func checkRotation(prefix string, keep *int, every *time.Duration) error {
+	switch {
+	case keep != nil && *keep < 1:
+		return fmt.Errorf("%skeep %d: at least one backup must stay", prefix, *keep)
+	case every != nil && *every < time.Second:
+		return fmt.Errorf("%severy %v: the period must be at least 1s", prefix, *every)
+	}
+	return nil
 }
 
 // Run makes a backup.
 func (c *backupCommand) Run(g *cli.Global) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		store, err := openStore(ctx, g, c.To, true)
-		if err != nil {
-			return err
-		}
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
+			if c.Keep != nil {
+				done, err := rotate(ctx, g, in, c.To, *c.Keep, valueOr(c.Every, 0))
+				if clear(); err != nil {
+					return err
+				}
+				return c.showDated(g, done)
+			}
+			store, err := openPlace(ctx, g, c.To, forOneBackup, in.Say)
+			if err != nil {
+				return err
+			}
 			made, err := in.Take(ctx, store)
 			if clear(); err != nil {
 				return err
@@ -59,14 +97,48 @@ func (c *backupCommand) Run(g *cli.Global) error {
 				fmt.Fprintln(g.Stderr, "until the cluster's level has risen, a backup is like those of the earlier version: "+
 					"it is not signed, and has no accounts and access keys")
 			}
-			text := fmt.Sprintf("saved %s of %s in %s; keep a copy of the keyring elsewhere",
-				cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), c.To)
-			if err := cli.Show(g.Stdout, c.Output, made, nil, [][]string{{text}}); err != nil || made.Lacks == nil {
+			if err := cli.Show(g.Stdout, c.Output, made, nil, [][]string{{saved(made, c.To)}}); err != nil || made.Lacks == nil {
 				return err
 			}
 			return cli.Incomplete("%w", made.Lacks)
 		})
 	})
+}
+
+func saved(made *backup.TakeResult, place string) string {
+	return fmt.Sprintf("saved %s of %s in %s; keep a copy of the keyring elsewhere",
+		cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), place)
+}
+
+// rotate makes a dated backup below a place, if one is due.
+func rotate(ctx context.Context, g *cli.Global, in *backup.Installation, to string, keep int,
+	every time.Duration) (*backup.RotateResult, error) {
+	name, err := placeName(to)
+	if err != nil {
+		return nil, err
+	}
+	place, err := openPlace(ctx, g, name, forDatedBackups, in.Say)
+	if err != nil {
+		return nil, err
+	}
+	return in.Rotate(ctx, backup.Rotation{Place: place, Name: name, Keep: keep, Every: every})
+}
+
+func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) error {
+	rows := [][]string{{"no backup is due before " + done.Next.Format(time.RFC3339)}}
+	if done.Manifest != nil {
+		rows = [][]string{{saved(&done.TakeResult, strings.TrimRight(c.To, "/")+"/"+done.Name)}}
+	}
+	for _, name := range done.Deleted {
+		rows = append(rows, []string{"deleted " + name})
+	}
+	if err := cli.Show(g.Stdout, c.Output, done, nil, rows); err != nil {
+		return err
+	}
+	if done.Lacks != nil {
+		return cli.Incomplete("%w", errors.Join(done.Lacks, done.Undeleted))
+	}
+	return done.Undeleted
 }
 
 // report calls use with what shows the progress of a backup or a restoration. clear takes that off the terminal.
@@ -90,6 +162,24 @@ func report(g *cli.Global, use func(report backup.Reporter, clear func()) error)
 // install calls use with the installation, for backups. given are addresses of frontends, besides those that are known.
 func install(a *access.Admin, g *cli.Global, given []cli.Address,
 	use func(in *backup.Installation, clear func()) error) error {
+	return reach(a, given, func(in *backup.Installation) error {
+		return report(g, func(report backup.Reporter, clear func()) error {
+			in.Reporter = report
+			return use(in, clear)
+		})
+	})
+}
+
+var errNoOperator = errors.New("this machine's key has no right to make or restore backups: run the command on a " +
+	"machine with the metadata role, such as one of the first three, or with an operator's key (--host-key)")
+
+// reach is install without a Reporter, which use must set.
+func reach(a *access.Admin, given []cli.Address, use func(in *backup.Installation) error) error {
+	if network, ok := a.Host.Network.(*secure.Network); ok {
+		if self, known := network.Self(); known && !self.Has(secure.Operator) {
+			return errNoOperator
+		}
+	}
 	frontends := func(ctx context.Context) ([]string, error) {
 		topology, err := a.Client.Topology(ctx)
 		if err != nil {
@@ -144,44 +234,6 @@ func install(a *access.Admin, g *cli.Global, given []cli.Address,
 			}
 			return key, err
 		}
-		return report(g, func(report backup.Reporter, clear func()) error {
-			in.Reporter = report
-			return use(in, clear)
-		})
+		return use(in)
 	})
-}
-
-// bucketPrefix begins the place of a backup that is not in a folder.
-const bucketPrefix = "s3://"
-
-// openStore returns where a backup is, or where a new one is to be.
-func openStore(ctx context.Context, g *cli.Global, place string, fresh bool) (backup.Store, error) {
-	if strings.HasPrefix(place, bucketPrefix) {
-		say := func(text string) { fmt.Fprintln(g.Stderr, text) }
-		return openBucket(ctx, strings.TrimPrefix(place, bucketPrefix), fresh, say)
-	}
-	if strings.Contains(place, "://") {
-		return nil, fmt.Errorf("%s is neither a folder nor %sBUCKET/PREFIX", place, bucketPrefix)
-	}
-	place, err := filepath.Abs(place)
-	if err != nil {
-		return nil, err
-	}
-	place = followLinks(place)
-	open := cli.ReadFolder
-	if fresh {
-		open = cli.OpenFolder
-	}
-	disk, err := open(g, filepath.Dir(place))
-	if errors.Is(err, fs.ErrNotExist) { // it is not created, because its disk may not be mounted
-		return nil, fmt.Errorf("the folder %s does not exist", filepath.Dir(place))
-	}
-	if err != nil {
-		return nil, err
-	}
-	folder := backup.NewFolder(disk, filepath.Base(place))
-	if fresh {
-		return folder, folder.Unused()
-	}
-	return folder, nil
 }

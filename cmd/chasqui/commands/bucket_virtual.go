@@ -10,7 +10,7 @@ import (
 )
 
 // openBucket fails: the simulator has no S3.
-func openBucket(context.Context, string, bool, func(string)) (backup.Store, error) {
+func openBucket(context.Context, string, bool, func(string)) (backup.Place, error) {
 	return nil, errors.New("a simulated machine reaches no bucket")
 }
 

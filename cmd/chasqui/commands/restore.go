@@ -19,7 +19,7 @@ import (
 )
 
 type restoreCommand struct {
-	From string `arg:"" help:"Folder of the backup, or s3://BUCKET/PREFIX." placeholder:"FOLDER"`
+	From string `arg:"" help:"Folder of the backup, or s3://BUCKET/PREFIX. In a place with dated backups, the newest good backup is used." placeholder:"FOLDER"`
 
 	TakeOver   bool `help:"Replace a lost cluster: access keys work again, and queues push and fetch as before."`
 	Again      bool `help:"Continue an interrupted or incomplete restore. A take-over that has begun continues without --take-over being given again."`
@@ -69,11 +69,15 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 		return c.check(g)
 	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		store, err := openStore(ctx, g, c.From, false)
-		if err != nil {
-			return err
-		}
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
+			place, err := openPlace(ctx, g, c.From, forReading, in.Say)
+			if err != nil {
+				return err
+			}
+			store, err := in.Find(ctx, place, c.Again)
+			if err != nil {
+				return err
+			}
 			done, err := in.Restore(ctx, store, backup.RestoreOptions{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
 				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss, CheckSettings: levelCheck(in.Say)})
 			if clear(); err != nil {
@@ -167,7 +171,7 @@ type checked struct {
 func (c *restoreCommand) check(g *cli.Global) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
-	store, err := openStore(ctx, g, c.From, false)
+	place, err := openPlace(ctx, g, c.From, forReading, func(text string) { fmt.Fprintln(g.Stderr, text) })
 	if err != nil {
 		return err
 	}
@@ -183,6 +187,10 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	}
 	var found checked
 	if err := report(g, func(report backup.Reporter, _ func()) error {
+		store, err := backup.Search{Reporter: report, Keys: keys}.Find(ctx, place)
+		if err != nil {
+			return err
+		}
 		b, err := backup.Open(ctx, store, report, keys)
 		if err == nil {
 			found = checked{Began: b.Began, Signed: b.Signature != "", Authentic: b.Authentic}

@@ -214,6 +214,8 @@ const (
 	DiskShares = 11
 	// UnlimitedRetries exempts standard queues with a retry delay from queue.InFlightMax.
 	UnlimitedRetries = 11
+	// DatedBackups adds catalog.BackupTurns, with which machines take turns at backups and know their own backups.
+	DatedBackups = 11
 	// BackupGaps lets a backup leave out and name the messages that no host can read.
 	BackupGaps = 11
 )

@@ -1,0 +1,140 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
+)
+
+// Search finds the backup to restore from a place.
+type Search struct {
+	Reporter
+	// Keys is as for Open.
+	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
+	// begun is the id of the backup whose restore continues, or 0.
+	begun uint64
+}
+
+// Find is Search.Find for a restore into the installation. With again it returns the backup whose restore has begun.
+func (in *Installation) Find(ctx context.Context, place Place, again bool) (Store, error) {
+	s := Search{Reporter: in.Reporter, Keys: func(ctx context.Context, id uint64) (keys [][]byte, err error) {
+		err = in.persist(ctx, tryTimeout, func(ctx context.Context) error {
+			keys, err = in.Keys(ctx, id)
+			return err
+		})
+		return keys, err
+	}}
+	if again {
+		level, _, err := in.check(ctx)
+		known := new(catalog.Backups)
+		if err == nil && level >= feature.CatalogBackups {
+			known, err = in.Catalog.Backups(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.begun = known.Restored
+	}
+	return s.Find(ctx, place)
+}
+
+// Find returns the newest good backup below a place, or the place itself if it has no dated backups.
+func (s Search) Find(ctx context.Context, place Place) (Store, error) {
+	if _, err := ReadManifest(ctx, place); !errors.Is(err, errNoManifest) {
+		return place, err
+	}
+	names, err := place.List(ctx)
+	all := datedAmong(place, names)
+	if err != nil || len(all) == 0 {
+		return place, err
+	}
+	if s.begun != 0 {
+		return s.findBegun(ctx, all)
+	}
+	clusters, err := s.rank(ctx, all)
+	if err != nil {
+		return nil, err
+	}
+	for i, good := range clusters {
+		for _, d := range good {
+			if err := verify(ctx, d, s.Reporter, s.Keys); isUnusable(err) {
+				s.Say(fmt.Sprintf("warning: %s is skipped: %v", d.name, err))
+				continue
+			} else if err != nil { // an outage of the store must not bring back older data
+				return nil, fmt.Errorf("%s: %w", d.name, err)
+			}
+			s.Say("the newest good backup is " + d.name)
+			for _, other := range clusters[i+1:] {
+				s.Say("warning: another cluster has backups here too. To use its newest backup, add /" + other[0].name)
+			}
+			return d, nil
+		}
+	}
+	return nil, fmt.Errorf("there is no good backup to restore. To restore a part of a backup, add its name, such as /%s",
+		all[0].name)
+}
+
+func (s Search) findBegun(ctx context.Context, all []dated) (Store, error) {
+	for _, d := range all {
+		if m, err := ReadManifest(ctx, d); err == nil && m.ID == s.begun {
+			s.Say("the restore continues with " + d.name)
+			return d, nil
+		} else if err != nil && !isUnusable(err) {
+			return nil, fmt.Errorf("%s: %w", d.name, err)
+		}
+	}
+	return nil, errors.New("--again continues with the backup that was restored here first, which is not in this place")
+}
+
+// rank returns the good backups of each cluster. The cluster with the newest backup comes first. Clusters without
+// queues count only if there are no others, because the replacement of a lost cluster makes backups before the restore.
+func (s Search) rank(ctx context.Context, all []dated) ([][]dated, error) {
+	good, used := map[uint64][]dated{}, map[uint64]bool{}
+	for _, d := range all {
+		stage, err := d.stage(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if stage == markIncomplete && good[d.cluster] == nil {
+			s.Say("warning: " + d.name + " is skipped: it is incomplete")
+		}
+		if stage != markGood {
+			continue
+		}
+		if good[d.cluster] = append(good[d.cluster], d); !used[d.cluster] {
+			m, err := ReadManifest(ctx, d)
+			if err != nil && !isUnusable(err) {
+				return nil, fmt.Errorf("%s: %w", d.name, err)
+			}
+			used[d.cluster] = err != nil || m.Queues > 0
+		}
+	}
+	clusters := slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) })
+	if slices.ContainsFunc(clusters, func(c []dated) bool { return used[c[0].cluster] }) {
+		clusters = slices.DeleteFunc(clusters, func(c []dated) bool { return !used[c[0].cluster] })
+	}
+	return clusters, nil
+}
+
+// verify reads all files of a backup, and returns the first fault.
+func verify(ctx context.Context, store Store, report Reporter,
+	keys func(ctx context.Context, backup uint64) ([][]byte, error)) error {
+	b, err := Open(ctx, store, report, keys)
+	if err != nil || len(b.damaged) == 0 {
+		return err
+	}
+	return b.damaged[slices.Min(slices.Collect(maps.Keys(b.damaged)))]
+}
+
+// isUnusable reports whether an error is a fault of the backup, and not of the way to it.
+func isUnusable(err error) bool {
+	return slices.ContainsFunc([]error{errDamaged, errNoManifest, fs.ErrNotExist, ErrNotAuthentic},
+		func(fault error) bool { return errors.Is(err, fault) })
+}

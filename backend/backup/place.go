@@ -1,0 +1,118 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// A place has a folder for each dated backup:
+//
+//	2026-12-21T000004Z-5f0c2a9e41d7b3c8-12/   time, catalog.BackupTurns.Cluster and serial number
+//	    manifest.json, ID-queues ...          an ordinary backup, which earlier releases can restore
+//	    good or incomplete                    an empty file, written after the check
+//
+// The serial number orders the backups of a cluster, because a clock may have been wrong.
+
+// Place is a folder or a prefix. It is the Store of one backup, or has dated backups below it.
+type Place interface {
+	Store
+	// List returns the names of the files and folders directly below it. A place that does not exist has none.
+	List(ctx context.Context) ([]string, error)
+	// Below returns the place with one of these names. It need not exist yet.
+	Below(name string) Place
+}
+
+const (
+	markGood       = "good"
+	markIncomplete = "incomplete"
+	timeInName     = "2006-01-02T150405Z"
+)
+
+var (
+	datedName = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d{6}Z-([0-9a-f]{16})-(\d{1,18})$`)
+	dataName  = regexp.MustCompile(`^[0-9a-f]{16}-(queues|slot-\d+|log-\d+-\d+)(\.more)*$`)
+)
+
+// dated is a dated backup, or what is left of it.
+type dated struct {
+	Place
+	name            string
+	cluster, serial uint64
+}
+
+func newDated(place Place, began time.Time, cluster, serial uint64) dated {
+	name := fmt.Sprintf("%s-%016x-%d", began.UTC().Format(timeInName), cluster, serial)
+	return dated{place.Below(name), name, cluster, serial}
+}
+
+// datedAmong returns the dated backups among the names in a place. The newest backup of each cluster comes first.
+func datedAmong(place Place, names []string) (all []dated) {
+	for _, name := range names {
+		if parts := datedName.FindStringSubmatch(name); parts != nil {
+			cluster, _ := strconv.ParseUint(parts[1], 16, 64) // the pattern admits only numbers that fit
+			serial, _ := strconv.ParseUint(parts[2], 10, 64)
+			all = append(all, dated{place.Below(name), name, cluster, serial})
+		}
+	}
+	slices.SortFunc(all, func(a, b dated) int {
+		return cmp.Or(cmp.Compare(b.serial, a.serial), cmp.Compare(b.name, a.name))
+	})
+	return all
+}
+
+// stage returns the file that shows how far the backup has come: a mark, ManifestName, or "" without a manifest.
+func (d dated) stage(ctx context.Context) (string, error) {
+	files, err := d.List(ctx)
+	if err != nil {
+		return "", fmt.Errorf("look into %s: %w", d.name, err)
+	}
+	for _, name := range []string{markIncomplete, markGood, ManifestName} {
+		if slices.Contains(files, name) {
+			return name, nil
+		}
+	}
+	return "", nil
+}
+
+func (d dated) mark(ctx context.Context, name string) error {
+	file, err := create(ctx, d, name)
+	if err != nil {
+		return err
+	}
+	return file.close(nil)
+}
+
+// removeFrom deletes the backup, and leaves other files in its folder. The mark goes first, so that the rest of an
+// interrupted deletion does not count as a backup.
+func (d dated) removeFrom(ctx context.Context, place Place) error {
+	files, err := d.List(ctx)
+	if err != nil {
+		return fmt.Errorf("look into %s: %w", d.name, err)
+	}
+	own := slices.DeleteFunc([]string{markGood, markIncomplete, ManifestName}, func(name string) bool {
+		return !slices.Contains(files, name)
+	})
+	for _, name := range files {
+		if dataName.MatchString(name) {
+			own = append(own, name)
+		}
+	}
+	for _, name := range own {
+		if err := d.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("delete %s: %w", d.name, err)
+		}
+	}
+	if len(own) == len(files) {
+		if err := place.Remove(ctx, d.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("delete %s: %w", d.name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+//go:build unix
+
+package main
+
+import (
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"github.com/stretchr/testify/require"
+)
+
+func backupFails(d *drill) {
+	d.found(3, "--backup-to mount/backups")
+	d.appears()
+	d.says("mount does not exist")
+	require.NoError(d, os.Mkdir("mount", 0o700))
+	d.ends()
+	require.Contains(d, d.run("status"), "the last good backup began")
+}
+
+func TestThreeMachinesMakeOneBackupForEachPeriod(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		const flags = "--backup-to backups --backup-every 1m --backup-keep 3"
+		d.found(3, flags)
+		minute := func() { time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(110 * time.Second))) }
+		var want []string
+		for _, down := range []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"} {
+			d.stop(down)
+			minute()
+			want = append(want, time.Now().UTC().Format("backups/2006-01-02T1504"))
+			d.restart(down, "")
+			time.Sleep(drillStep)
+		}
+		found, err := filepath.Glob("backups/*/good")
+		require.NoError(d, err)
+		for i := range found {
+			found[i] = found[i][:len(want[0])]
+		}
+		require.Equal(d, want, found)
+
+		const fourth = "127.0.0.4"
+		d.machine(fourth, flags+" --join "+d.run("host invite "+fourth+" --role all"))
+		d.awaitCommand("queue ls --endpoint http://" + fourth + ":9324")
+		for _, command := range []string{"backup single", "backup backups --keep 1", "restore backups"} {
+			require.Contains(d, d.said(command+" --data "+fourth), "on a machine with the metadata role")
+		}
+		time.Sleep(drillStep)
+		require.NotContains(d, d.said("status -o json"), "backup-fails")
+	})
+}
+
+func TestDatedBackupsInABucket(t *testing.T) {
+	objects := s3mem.New()
+	require.NoError(t, objects.CreateBucket("backups"))
+	server := httptest.NewServer(gofakes3.New(objects).Server())
+	defer server.Close()
+	dev := devOf(t, "--slots=1")
+	defer start(t, dev.Listen, dev.run).stop()
+	for name, value := range map[string]string{"AWS_ENDPOINT_URL_S3": server.URL, "AWS_REGION": "us-east-1",
+		"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+		"CHASQUI_ENDPOINT": "http://" + dev.Listen, "CHASQUI_DATA": dev.Data} {
+		t.Setenv(name, value)
+	}
+	const backup = "backup s3://backups/shop --keep 2"
+	mustRun(t, "backup s3://backups/shop-2 --keep 1", "backup s3://backups/shop/by-hand", "queue create q", backup, backup,
+		"msg send q hello")
+	require.Regexp(t, `saved 1 message of 1 queue in s3://backups/shop/\S+-4;.*\ndeleted \S+-2\s*$`, mustRun(t, backup))
+	require.Contains(t, mustRun(t, "backup s3://backups/shop/ --keep 2 --every 36500d"), "no backup is due")
+	require.Contains(t, runCommand(t, "backup s3://backups/shop/by-hand --keep 1"), "is a backup itself")
+	require.Contains(t, mustRun(t, "restore s3://backups/shop --check"), "1 message, 1 queue")
+	left, err := objects.ListBucket("backups", nil, gofakes3.ListBucketPage{})
+	require.NoError(t, err)
+	require.Len(t, left.Contents, 4*3+3, "four backups, of which three have a mark")
+}
+
+func TestWrongSettingsOfBackupsAreRefused(t *testing.T) {
+	const serve = "serve --data /d --hosts a,b,c "
+	for line, want := range map[string]string{
+		"backup b --keep 0":                       "at least one backup",
+		"backup  --keep 1":                        "is empty",
+		"backup b --every 1d":                     "needs --keep",
+		"backup b --keep 1 --every 0":             "at least 1s",
+		serve + "--backup-keep 3":                 "need --backup-to",
+		serve + "--backup-to /b --backup-keep 0":  "--backup-keep 0",
+		serve + "--backup-to /b --backup-every 0": "--backup-every 0s",
+		serve + "--backup-to /d/backups":          "lost with the data folder",
+		serve + "--backup-to s3://bucket":         "a bucket and a prefix",
+		serve + "--backup-to gs://bucket/b":       "neither a folder",
+	} {
+		_, err := parse(t, strings.Split(line, " ")...)
+		require.ErrorContains(t, err, want, line)
+	}
+}

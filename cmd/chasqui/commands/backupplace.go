@@ -1,0 +1,71 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"chasqui/backend/backup"
+	"chasqui/cmd/chasqui/cli"
+)
+
+// bucketPrefix begins the place of a backup that is not in a folder.
+const bucketPrefix = "s3://"
+
+// purpose says why a place is opened.
+type purpose int
+
+const (
+	forReading purpose = iota
+	forOneBackup
+	forDatedBackups
+)
+
+// placeName returns the full name of a place, which is the same for all ways to write it.
+func placeName(place string) (string, error) {
+	if rest, ok := strings.CutPrefix(place, bucketPrefix); ok {
+		bucket, prefix, _ := strings.Cut(rest, "/")
+		if prefix = strings.Trim(prefix, "/"); bucket == "" || prefix == "" {
+			return "", fmt.Errorf("%s: give a bucket and a prefix, such as s3://backups/chasqui", place)
+		}
+		return bucketPrefix + bucket + "/" + prefix, nil
+	}
+	if strings.Contains(place, "://") {
+		return "", fmt.Errorf("%s is neither a folder nor %sBUCKET/PREFIX", place, bucketPrefix)
+	}
+	return filepath.Abs(place)
+}
+
+// openPlace returns where backups are, or where a new backup is to be.
+func openPlace(ctx context.Context, g *cli.Global, place string, use purpose, say func(string)) (backup.Place, error) {
+	place, err := placeName(place)
+	if err != nil {
+		return nil, err
+	}
+	if rest, ok := strings.CutPrefix(place, bucketPrefix); ok {
+		return openBucket(ctx, rest, use == forOneBackup, say)
+	}
+	place = followLinks(place)
+	open := cli.OpenFolder
+	if use == forReading {
+		open = cli.ReadFolder
+	}
+	disk, err := open(g, filepath.Dir(place))
+	if errors.Is(err, fs.ErrNotExist) { // it is not created, because its disk may not be mounted
+		return nil, fmt.Errorf("the folder %s does not exist", filepath.Dir(place))
+	}
+	if err != nil {
+		return nil, err
+	}
+	folder := backup.NewFolder(disk, filepath.Base(place))
+	switch use {
+	case forOneBackup:
+		return folder, folder.Unused()
+	case forDatedBackups:
+		return folder, folder.Make()
+	}
+	return folder, nil
+}
