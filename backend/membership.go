@@ -25,6 +25,8 @@ const (
 	ForceSingleMember
 	// ForceMembers is like ForceSingleMember, but keeps the voters that the topology still lists.
 	ForceMembers
+	// PromoteAll gives both newcomers of a slot their votes.
+	PromoteAll
 )
 
 // Membership asks for a change of a slot's members.
@@ -56,7 +58,7 @@ func DecodeMembership(b []byte) (Membership, error) {
 		Slot: binary.LittleEndian.Uint16(b), Action: MemberAction(b[2]), Index: binary.LittleEndian.Uint64(b[3:]),
 		Member: replicas.MemberName(b[membershipBytes:]),
 	}
-	if m.Action < AddLearner || m.Action > ForceMembers {
+	if m.Action < AddLearner || m.Action > PromoteAll {
 		return Membership{}, fmt.Errorf("unknown change of members %d", m.Action)
 	}
 	return m, nil

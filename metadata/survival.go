@@ -127,8 +127,8 @@ func (s *Status) LayoutProblems() (problems []health.Problem) {
 		switch slot, g := &s.Slots[i], s.Slots[i].copies(hosts); {
 		case !slot.Changing:
 			groups = append(groups, g)
-		case g.Led && len(g.Copies) < MembersMin && g.Count(copies.OfHost(slot.joiner())) == 0 &&
-			len(slot.Replicas) >= MembersMin:
+		case g.Led && len(g.Copies) < MembersMin && !slot.triples(&g) &&
+			g.Count(copies.OfHost(slot.joiner())) == 0 && len(slot.Replicas) >= MembersMin:
 			problems = append(problems, health.Problem{Code: health.ReplicaMissing, Subject: g.Name,
 				Text: "a copy is missing until " + slot.joiner() + " has caught up"})
 		}
@@ -186,6 +186,11 @@ func (s *Status) controlPlaneCopies(hosts map[string]copies.Host) (groups []copi
 }
 
 func (s *SlotStatus) name() string { return fmt.Sprint("slot-", s.Slot) }
+
+// triples reports whether a changing slot grows from one replica to three. g are its copies.
+func (s *SlotStatus) triples(g *copies.Group) bool {
+	return len(g.Copies) == 1 && len(s.Replicas) == MembersMin
+}
 
 // joiner returns the host of the new replica of a changing slot.
 func (s *SlotStatus) joiner() string { return s.Replicas[len(s.Replicas)-1].HostID }

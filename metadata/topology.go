@@ -77,7 +77,7 @@ func (t *Topology) Slot(number uint16) *SlotAssignment {
 type SlotAssignment struct {
 	Slot uint16
 	// Members are the hosts, with their latest registered addresses. The first is preferred as leader when the whole
-	// cluster starts.
+	// cluster starts. The two newcomers of a slot that grows from one replica to three are only in Replicas.
 	Members []replicas.Member
 	// Replicas lists the replicas that the hosts must run. A host must stop any other replica of the slot, because such
 	// a replica has left the group permanently. During a replacement both the old and the new replica are listed.

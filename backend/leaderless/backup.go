@@ -54,6 +54,9 @@ func (m *Member) Capture(ctx context.Context, backup uint64) error {
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(m.peers)), func(name string) bool {
 		return !m.roster.hears(name, now)
 	})
+	if m.roster.isSole() {
+		others, members = nil, 1
+	}
 	m.mu.Unlock()
 	if 2*(len(others)+1) <= members {
 		return unavailable("this host hears too few others")

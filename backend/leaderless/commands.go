@@ -213,7 +213,7 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 		t.elsewhere = map[string][]int{}
 		for name := range m.peers {
 			// it may have accepted messages that have not arrived here
-			if !forwarded && m.roster.hears(name, now) && m.peers[name].boot != 0 {
+			if !forwarded && m.roster.hears(name, now) && m.peers[name].boot != 0 && !m.roster.isSole() {
 				t.elsewhere[name] = nil
 			}
 		}
@@ -279,7 +279,7 @@ func (m *Member) send(t *task, now time.Time) error {
 			there++
 		}
 	}
-	if need := min(t.command.Partition.RequiredCopies(), len(m.peers)+1); there < need {
+	if need := min(t.command.Partition.RequiredCopies(), len(m.peers)+1); there < need && !m.roster.isSole() {
 		return unavailable(fmt.Sprintf("%d hosts must store a message, and %d can be reached", need, there))
 	}
 	id := t.command.Partition.Queue

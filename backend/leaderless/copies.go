@@ -42,6 +42,9 @@ func (m *Member) settle(now time.Time) {
 }
 
 func (m *Member) settled(w *wait, now time.Time) bool {
+	if m.roster.isSole() {
+		return m.disk.stored.covers(w.at)
+	}
 	copies, there := 0, 1
 	if m.disk.stored.covers(w.at) {
 		copies++
@@ -95,10 +98,13 @@ func (m *Member) HasLeft() bool {
 }
 
 // MayLeave reports whether the other members have on disk all operations but the most recent, which the leaving host
-// still ships to them. It returns true if the host is unreachable.
+// still ships to them. It returns true if the host is unreachable, or only gets a copy.
 func (m *Member) MayLeave(host string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.roster.sole != "" && host != m.roster.sole {
+		return true
+	}
 	return !m.roster.hears(host, m.host.Clock.Now()) || m.leaving.past != nil && m.kept(m.leaving.past, host)
 }
 

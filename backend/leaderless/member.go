@@ -161,6 +161,14 @@ func (m *Member) SetMembers(hosts []string) {
 	m.beatAt = time.Time{}
 }
 
+// SetSole names the only host that serves the slot, or none with "". The other members then only get a copy: they serve
+// no client, and nothing waits for them.
+func (m *Member) SetSole(host string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.roster.sole = host
+}
+
 // do applies a new operation of this host. The caller holds mu.
 func (m *Member) do(o *operation) Dot {
 	return m.apply(m.boot, o, o.encode())
@@ -203,8 +211,8 @@ func (m *Member) tick() {
 	m.mu.Lock()
 	m.full = full
 	// Any live peer would have sent a heartbeat by now.
-	if m.boot == 0 && len(m.roster.members) > 0 && (len(m.roster.members) == 1 || now.Sub(m.roster.startedAt) >=
-		silentAfter) {
+	if m.boot == 0 && len(m.roster.members) > 0 && (len(m.roster.members) == 1 || m.roster.isSole() ||
+		now.Sub(m.roster.startedAt) >= silentAfter) {
 		m.start(now)
 	}
 	changed := m.look(now)
@@ -254,7 +262,7 @@ func (m *Member) serves(forwarded bool) error {
 	switch now := m.host.Clock.Now(); {
 	case m.boot != 0 && !slices.Contains(m.roster.members, m.Self):
 		return unavailable("this host has left the slot")
-	case !forwarded && m.roster.lags(now):
+	case !forwarded && (m.roster.lags(now) || m.roster.isNewcomer()):
 		return unavailable("this host does not know yet what others know")
 	case m.timeUnknown(now):
 		return unavailable("the clock of this host has just leapt")

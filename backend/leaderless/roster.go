@@ -28,6 +28,7 @@ const (
 type roster struct {
 	self    string
 	members []string // of the slot, in the order of the ring
+	sole    string   // see Member.SetSole
 	voices  map[string]*voice
 	status  map[string]status
 	rows    map[string]row
@@ -76,6 +77,10 @@ func (r *roster) setMembers(members []string) {
 	maps.DeleteFunc(r.status, func(host string, _ status) bool { return other(host) })
 	maps.DeleteFunc(r.rows, func(host string, _ row) bool { return other(host) })
 }
+
+// isSole reports whether only this host serves the slot, and isNewcomer whether only another host does.
+func (r *roster) isSole() bool     { return r.sole == r.self }
+func (r *roster) isNewcomer() bool { return r.sole != "" && !r.isSole() }
 
 // hears reports whether a host's last heartbeat is more recent than silentAfter. It is true for this host.
 func (r *roster) hears(host string, now time.Time) bool {
@@ -183,6 +188,9 @@ func (r *roster) hear(b *beat, now time.Time) {
 // tick declares silent hosts down, and enables delivery on this one when that is safe. It reports whether a status has
 // changed, which the peers should be told.
 func (r *roster) tick(now time.Time) (changed bool) {
+	if r.isNewcomer() {
+		return false
+	}
 	for _, host := range r.members {
 		if s := r.status[host]; host != r.self && s.caughtUp && !r.alive(host, now) {
 			r.status[host] = status{number: s.number + 1}
@@ -196,10 +204,10 @@ func (r *roster) tick(now time.Time) (changed bool) {
 			r.stop(own.number + 1)
 			changed = true
 		}
-	case !own.caughtUp && r.booted && r.ready(now):
+	case !own.caughtUp && r.booted && (r.isSole() || r.ready(now)):
 		r.status[r.self] = status{own.number + 1, true}
 		changed = true
-	case own.caughtUp && !r.handsOut && r.agreed(now):
+	case own.caughtUp && !r.handsOut && (r.isSole() || r.agreed(now)):
 		r.handsOut = true
 	}
 	return changed
@@ -284,6 +292,9 @@ func (r *roster) clocks(now time.Time) []int64 {
 
 // clock returns a time that a majority of the members' clocks have reached. ok is false if no majority is reachable.
 func (r *roster) clock(now time.Time) (ms int64, ok bool) {
+	if r.isSole() {
+		return r.ownClock(now), true
+	}
 	clocks := r.clocks(now)
 	half := len(r.members) / 2
 	if len(clocks) <= half {

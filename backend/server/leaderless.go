@@ -117,6 +117,7 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	if err != nil {
 		return nil, err
 	}
+	member.SetSole(s.soleOf(slot))
 	member.SetMembers(hosts)
 	members := maps.Clone(s.leaderlessMembers())
 	members[slot] = member
@@ -153,6 +154,24 @@ func (s *Server) hostsOf(slot uint16) []string {
 	return hosts
 }
 
+// soleOf returns Placement.sole of a slot.
+func (s *Server) soleOf(slot uint16) string {
+	if soles := s.soles.Load(); soles != nil {
+		return (*soles)[slot]
+	}
+	return ""
+}
+
+// leaderlessCopied reports whether the newcomers of all slots have stored the queues without a leader.
+func (s *Server) leaderlessCopied() bool {
+	for slot, member := range s.leaderlessMembers() {
+		if sole := s.soleOf(slot); sole != "" && !member.MayLeave(sole) {
+			return false
+		}
+	}
+	return true
+}
+
 // ensureMembers starts the members that have data on disk, and updates the host lists of all members.
 func (s *Server) ensureMembers() error {
 	for _, number := range s.replicas.NonRaftLogNumbers() {
@@ -161,6 +180,7 @@ func (s *Server) ensureMembers() error {
 		}
 	}
 	for slot, member := range s.leaderlessMembers() {
+		member.SetSole(s.soleOf(slot))
 		member.SetMembers(s.hostsOf(slot))
 	}
 	if s.firstSlots.Load() == nil {

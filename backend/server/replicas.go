@@ -36,13 +36,21 @@ const (
 type Placement struct {
 	Slot uint16
 	// Members are the hosts of these replicas, each once. The first is preferred as leader, so a topology that rotates
-	// them spreads the leaders.
+	// them spreads the leaders. The newcomers of a slot that grows from one replica to three are left out.
 	Members []replication.Member
 	// Replicas are all replicas that should exist, including one that is about to be removed.
 	Replicas []replicas.Placed
 	// Changed is true if a replica was added or removed since the slot was created. A host then never bootstraps the
 	// group.
 	Changed bool
+}
+
+// sole returns the only host that serves a slot while two newcomers copy it, and otherwise "".
+func (p *Placement) sole() string {
+	if len(p.Members) == 1 && len(p.Replicas) > 2 {
+		return p.Members[0].ID
+	}
+	return ""
 }
 
 // placement has the replicas of all slots in the latest topology. It is immutable.
@@ -54,9 +62,9 @@ type placement map[uint16][]replicas.Placed
 func (s *Server) Ensure(slots []Placement) error {
 	s.ensureMu.Lock()
 	defer s.ensureMu.Unlock()
-	named := make(placement, len(slots))
+	named, soles := make(placement, len(slots)), map[uint16]string{}
 	for _, p := range slots {
-		named[p.Slot] = p.Replicas
+		named[p.Slot], soles[p.Slot] = p.Replicas, p.sole()
 	}
 	for _, number := range s.replicas.StoredReplicas() {
 		slot, ok := cellSlotOf(number)
@@ -65,6 +73,7 @@ func (s *Server) Ensure(slots []Placement) error {
 				"or on an empty folder")
 		}
 	}
+	s.soles.Store(&soles) // first, so that no newcomer passes for a full member
 	s.placed.Store(&named)
 	if err := s.ensureMembers(); err != nil {
 		return err
@@ -331,6 +340,13 @@ func (s *Server) membership(call *rpc.Call) {
 		err = replica.AddLearner(call.Context(), m.Member, m.Index)
 	case backend.Promote:
 		err = replica.Promote(call.Context(), m.Member, m.Index)
+	case backend.PromoteAll:
+		if !s.leaderlessCopied() {
+			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable,
+				Message: "the new hosts do not have all messages of the queues without a leader yet"})
+			return
+		}
+		err = replica.PromoteAll(call.Context(), m.Index)
 	case backend.Remove:
 		if member := s.leaderlessMembers()[m.Slot]; member != nil && !member.MayLeave(m.Member.HostID()) {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable,

@@ -50,6 +50,7 @@ type Server struct {
 	level           atomic.Int64                      // of the installation; see ObserveLevel
 	heardAt         atomic.Pointer[time.Time]         // when the metadata service last responded; nil if never
 	placed          atomic.Pointer[placement]         // nil before the first topology
+	soles           atomic.Pointer[map[uint16]string] // Placement.sole of each slot; nil before the first topology
 	refused         atomic.Bool                       // a command was refused since memory has become short
 	largeQueues     atomic.Int64                      // how many are near their shares of the disk
 	budget          *budget.Host

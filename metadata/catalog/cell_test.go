@@ -83,3 +83,27 @@ func TestSlotsOfAFurtherCellBeginLater(t *testing.T) {
 	require.NoError(t, restored.Restore(bytes.NewReader(snapshotBytes(t, s.catalog))))
 	require.Equal(t, s.catalog.Slots(), restored.Slots())
 }
+
+func TestASlotGetsTwoReplicasAtOnce(t *testing.T) {
+	s := &script{t: t, catalog: catalog.New()}
+	s.catalog.Level = feature.Newcomers
+	s.run([]string{"register", "a", "1", "a:1"})
+	s.run([]string{"assign", "1", "1"})
+	s.run([]string{"register", "b", "2", "b:1"})
+	s.run([]string{"register", "c", "3", "c:1"})
+	begin := func(second string) string {
+		return s.apply(&catalog.Command{Kind: catalog.KindBeginChange, Change: catalog.SlotChange{
+			Add: catalog.Replica{HostID: "b"}, Second: catalog.Replica{HostID: second}}})[0]
+	}
+	for _, second := range []string{"a", "b", "unknown"} {
+		require.Contains(t, begin(second), "cannot grow")
+	}
+	require.Equal(t, "ok", begin("c"))
+	restored := catalog.New()
+	require.NoError(t, restored.Restore(bytes.NewReader(snapshotBytes(t, s.catalog))))
+	slot := restored.Slots()[0]
+	require.Equal(t, catalog.Replica{HostID: "c", Number: slot.Add.Number + 1, Incarnation: 3}, slot.Second)
+	applyOne(t, restored, catalog.Command{Kind: catalog.KindSettleSlot,
+		Change: catalog.SlotChange{Add: slot.Add, Replicas: slot.Placed()}})
+	require.Equal(t, catalog.Slot{Replicas: slot.Placed(), Changed: true}, restored.Slots()[0])
+}

@@ -158,6 +158,8 @@ func (c *Command) Level() int {
 	switch {
 	case c.Note.Step >= TurnHeld:
 		return feature.DatedBackups
+	case c.Change.Second != Replica{}:
+		return feature.Newcomers
 	case c.Kind == KindNoteRemoval:
 		return feature.Removals
 	case c.Identity.Caps.Any(), slices.ContainsFunc(c.Note.Identities, func(i *Identity) bool { return i.Caps.Any() }):

@@ -215,8 +215,16 @@ func (c *Catalog) nextKeysVersion() uint64 {
 	return latest
 }
 
+// IsFormer reports whether a record has an earlier address of a single machine. configured are the keys in the file of
+// a metadata host. Among machines with several roles, only a single founder has a file with just its own key.
+func (k *HostKey) IsFormer(configured []HostKey) bool {
+	return len(configured) == 1 && strings.Contains(k.Role, "+") && k.ID == configured[0].ID &&
+		k.Fingerprint == configured[0].Fingerprint && k.Address != configured[0].Address
+}
+
 // noteHostKeys adds what files of pins say, so that those who have joined learn it.
 func (c *Catalog) noteHostKeys(keys []HostKey) {
+	former := c.hostKeys.find(func(k *HostKey) bool { return c.Level >= feature.Newcomers && k.IsFormer(keys) })
 	for i := range keys {
 		k := keys[i]
 		taken := c.hostKeys.find(func(other *HostKey) bool {
@@ -226,6 +234,9 @@ func (c *Catalog) noteHostKeys(keys []HostKey) {
 			k.Version = c.nextKeysVersion()
 			c.hostKeys.add(&k)
 		}
+	}
+	for _, k := range former { // last, so that the new record has a higher version
+		c.hostKeys.known.Delete(k)
 	}
 }
 

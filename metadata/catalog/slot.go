@@ -34,6 +34,8 @@ type Slot struct {
 	// Add and Remove are the present change: Add shall join the group, and then Remove shall leave it. Either may be
 	// missing. If both are, there is no change.
 	Add, Remove Replica
+	// Second joins together with Add, in a slot that grows from one replica to three.
+	Second Replica
 	// Changed is set by the first change, forever.
 	Changed bool
 }
@@ -41,11 +43,17 @@ type Slot struct {
 // Changing reports whether a change is under way.
 func (s *Slot) Changing() bool { return s.Add != Replica{} || s.Remove != Replica{} }
 
+// Triples reports whether the slot grows from one replica to three.
+func (s *Slot) Triples() bool { return s.Second != Replica{} }
+
 // Placed returns all replicas that hosts shall run at present: one that leaves too, until it has left, and one that
 // joins.
 func (s *Slot) Placed() []Replica {
 	if s.Add == (Replica{}) {
 		return s.Replicas
+	}
+	if s.Triples() {
+		return append(slices.Clip(s.Replicas), s.Add, s.Second)
 	}
 	return append(slices.Clip(s.Replicas), s.Add)
 }
@@ -63,6 +71,8 @@ type SlotChange struct {
 	Add, Remove Replica
 	// Replicas are those that are members of the slot's group after the change (SettleSlot).
 	Replicas []Replica
+	// Second is a further replica that shall be made (BeginChange, from feature.Newcomers on).
+	Second Replica
 }
 
 func (s *SlotChange) validate(kind Kind) error {
@@ -115,6 +125,12 @@ func (c *Catalog) beginChange(s *Slot, change *SlotChange) (refusal *Result) {
 	case s.On(host.ID) && change.Remove.HostID != host.ID:
 		return &Result{Code: Conflict, Detail: fmt.Sprintf("slot %d has a replica on %s", change.Slot, host.ID)}
 	}
+	second, known := c.Host(change.Second.HostID)
+	triples := change.Second != Replica{}
+	if triples && (!known || second.ID == host.ID || s.On(second.ID) || len(s.Replicas) != 1 || leaves >= 0) {
+		return &Result{Code: Conflict, Detail: fmt.Sprintf("slot %d cannot grow from one replica to three with %s and %s",
+			change.Slot, host.ID, change.Second.HostID)}
+	}
 	if !s.Changed {
 		s.Changed = true
 		for i := range s.Replicas {
@@ -125,6 +141,10 @@ func (c *Catalog) beginChange(s *Slot, change *SlotChange) (refusal *Result) {
 	}
 	c.lastReplica = max(c.lastReplica+1, replicas.FirstAdded(uint16(c.assignment().first())))
 	s.Add = Replica{HostID: host.ID, Number: c.lastReplica, Incarnation: host.Incarnation}
+	if triples {
+		c.lastReplica++
+		s.Second = Replica{HostID: second.ID, Number: c.lastReplica, Incarnation: second.Incarnation}
+	}
 	if leaves >= 0 {
 		s.Remove = s.Replicas[leaves]
 	}
@@ -151,11 +171,14 @@ func (s *Slot) settle(change *SlotChange) (refusal *Result) {
 	if joined {
 		left = append(left, s.Add)
 	}
+	if s.Triples() && stays(s.Second) {
+		left = append(left, s.Second)
+	}
 	if len(left) != len(change.Replicas) {
 		return &Result{Code: BadCommand, Detail: fmt.Sprintf("slot %d never had all of the replicas %v", change.Slot,
 			change.Replicas)}
 	}
-	s.Replicas, s.Add, s.Remove = left, Replica{}, Replica{}
+	s.Replicas, s.Add, s.Remove, s.Second = left, Replica{}, Replica{}, Replica{}
 	return nil
 }
 
@@ -169,9 +192,12 @@ func (r *Replica) Fields(f *msgpack.Fields) {
 
 // Fields implements msgpack.Record.
 func (s *SlotChange) Fields(f *msgpack.Fields) {
-	f.Begin(4)
+	later := f.Begin(4, s.Second != Replica{})
 	msgpack.Number(f, &s.Slot, math.MaxUint16)
 	f.Record(&s.Add)
 	f.Record(&s.Remove)
 	msgpack.Records(f, &s.Replicas, ReplicasMax)
+	if later > 0 {
+		f.Record(&s.Second)
+	}
 }

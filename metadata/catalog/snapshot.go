@@ -433,9 +433,10 @@ type numberedSlot struct {
 
 // Fields implements msgpack.Record.
 func (s *numberedSlot) Fields(f *msgpack.Fields) {
-	record := SlotChange{Slot: s.number, Add: s.Add, Remove: s.Remove, Replicas: s.Replicas}
+	record := SlotChange{Slot: s.number, Add: s.Add, Remove: s.Remove, Replicas: s.Replicas, Second: s.Second}
 	if record.Fields(f); f.Reads() {
-		s.number, s.Slot = record.Slot, Slot{Replicas: record.Replicas, Add: record.Add, Remove: record.Remove}
+		s.number, s.Slot = record.Slot, Slot{Replicas: record.Replicas, Add: record.Add, Remove: record.Remove,
+			Second: record.Second}
 	}
 }
 

@@ -7,6 +7,7 @@
 //   - [Cell.Plan] says which replicas should move: plan.go. No move gives a zone a majority unasked: zones.go.
 //   - [Cell.Next] says what to do next for a slot whose replicas move: next.go.
 //   - [Cell.HandOvers] says which leaderships should move, and [Cell.Obstacle] whether a host can be stopped: lead.go.
+//   - [Cell.GrowCatalog] lets a single machine grow to three: newcomers.go.
 //   - [SpreadVIPs] assigns virtual IPs to balancers: vips.go.
 package placement
 
@@ -35,6 +36,8 @@ type Cell struct {
 	// Even allows leadership transfers whose only purpose is to balance leaders over the hosts. The manager sets it
 	// only occasionally, to limit their rate.
 	Even bool
+	// Alone is the status of the catalog on a single machine that has not grown yet, and otherwise nil.
+	Alone *replicas.Status
 }
 
 // Host is a registered backend host.
@@ -145,10 +148,11 @@ func isCurrent(leader *replicas.Status, name replicas.MemberName) bool {
 	return copies.IsCurrent(follower(leader, name))
 }
 
-// JoinerCaughtUp reports whether the replica that joins the slot is current.
+// JoinerCaughtUp reports whether the replicas that join the slot are current.
 func (s *Slot) JoinerCaughtUp() bool {
 	leader := s.Leader()
-	return s.Add != catalog.Replica{} && leader != nil && isCurrent(leader, nameOf(s.Add))
+	return s.Add != catalog.Replica{} && leader != nil && isCurrent(leader, nameOf(s.Add)) &&
+		(!s.Triples() || isCurrent(leader, nameOf(s.Second)))
 }
 
 // JoinerLastIndex returns the last entry that the replica that joins the slot has on its disk, as far as the leader
@@ -253,7 +257,7 @@ func (c *Cell) Describe(h *Host) string {
 		return fmt.Sprintf("%s holds nothing any more and can be removed", h.ID)
 	case h.Decided.State != catalog.Serving:
 		return fmt.Sprintf("%s is %s: %s", h.ID, h.Decided.State, obstacle)
-	case h.Alive || !slices.ContainsFunc(c.Slots, func(s Slot) bool { return s.On(h.ID) }):
+	case h.Alive || !slices.ContainsFunc(c.Slots, func(s Slot) bool { return s.On(h.ID) && !c.isSole(&s) }):
 		return ""
 	case c.ReplacementBlocker() != "":
 		return fmt.Sprintf("%s has been silent for %v; no replicas are replaced while %s", h.ID, silent,
@@ -296,7 +300,7 @@ func (c *Cell) Obstacle(h *Host) string {
 // silentBeside returns a host that shares a slot with the given one, does not answer and is expected back, or "".
 func (c *Cell) silentBeside(id string) string {
 	for _, h := range c.Hosts {
-		shared := func(s Slot) bool { return s.On(id) && s.On(h.ID) }
+		shared := func(s Slot) bool { return s.On(id) && s.On(h.ID) && !c.isSole(&s) }
 		if !h.Alive && h.Decided.State != catalog.Leaving && slices.ContainsFunc(c.Slots, shared) {
 			return h.ID
 		}
@@ -313,7 +317,7 @@ func (c *Cell) refills() string {
 		planned := slices.ContainsFunc(moves, func(m Move) bool {
 			return m.Slot == s.Number && (m.To != "" || m.Waits == waitsForOthers)
 		})
-		if len(s.Replicas) < c.Replicas && s.Leader() != nil && (s.Changing() || planned) {
+		if len(s.Replicas) < c.Replicas && s.Leader() != nil && (s.Changing() || planned) && !c.isSole(s) {
 			return fmt.Sprintf("slot %d has %d of %d replicas", s.Number, len(s.Replicas), c.Replicas)
 		}
 	}

@@ -22,6 +22,7 @@ const (
 	HandOver
 	ForceSingleMember
 	ForceMembers
+	PromoteAll
 )
 
 // Step is what to do next for a slot. It has either a command for the catalog, or an action for the slot's leader, or
@@ -72,6 +73,10 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 		}
 	}
 	switch {
+	case s.Triples():
+		return c.triple(s, leader)
+	case c.isSole(s) && !s.Changing():
+		return c.beginTripling(s)
 	case !s.Changing():
 		if !s.all(members) {
 			return s.settle(members, fmt.Sprintf("slot %d has lost a member", s.Number))

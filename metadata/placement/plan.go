@@ -70,6 +70,9 @@ func (c *Cell) Add(numbers []uint16) (assignment catalog.Assignment, waits strin
 	stay := 0
 	for i := range c.Hosts {
 		h := &c.Hosts[i]
+		if c.Alone != nil && h.ID != c.Alone.HostID { // a founding replica votes at once
+			continue
+		}
 		if h.Decided.State != catalog.Leaving {
 			stay++
 		}
@@ -152,7 +155,7 @@ func (p *planner) count(s *Slot, host string, by int) {
 }
 
 func (p *planner) isPlanned(s *Slot) bool {
-	return slices.ContainsFunc(p.moves, func(m Move) bool { return m.Slot == s.Number })
+	return p.isSole(s) || slices.ContainsFunc(p.moves, func(m Move) bool { return m.Slot == s.Number })
 }
 
 func (p *planner) lost(s *Slot) (catalog.Replica, string, bool) {

@@ -40,6 +40,10 @@ type Config struct {
 	// Authority vouches for hosts that join without a token. Default nil: hosts need a token.
 	Authority *secure.Authority
 
+	// BeganAlone is true on a machine that has founded its cluster by itself. While it is the only voter of the catalog,
+	// other hosts get replicas only in a pair. Default false.
+	BeganAlone bool
+
 	// ExpectBackends is the number of backend hosts that must have registered before slots are assigned. They are
 	// assigned to all hosts that are registered then. Default 3.
 	ExpectBackends int

@@ -264,6 +264,10 @@ func (r *fakeReplica) Status() replicas.Status {
 func (r *fakeReplica) AddLearner(context.Context, replicas.MemberName, uint64) error {
 	return replication.ErrChanged
 }
+func (r *fakeReplica) PromoteAll(ctx context.Context, index uint64) error {
+	return r.Promote(ctx, "", index)
+}
+
 func (r *fakeReplica) Promote(context.Context, replicas.MemberName, uint64) error {
 	return replication.ErrChanged
 }

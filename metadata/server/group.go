@@ -29,6 +29,7 @@ type replica interface {
 	// The rest changes the members of the group, as package replication says.
 	AddLearner(ctx context.Context, name replicas.MemberName, index uint64) error
 	Promote(ctx context.Context, name replicas.MemberName, index uint64) error
+	PromoteAll(ctx context.Context, index uint64) error
 	Remove(ctx context.Context, name replicas.MemberName, index uint64) error
 	HandOver(ctx context.Context, to replicas.MemberName) error
 }

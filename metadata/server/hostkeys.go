@@ -39,12 +39,14 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 			answer.Former = c.FormerHostKeys()
 		}
 	})
+	configured := s.configuredKeys()
+	answer.Keys = slices.DeleteFunc(answer.Keys, func(k *catalog.HostKey) bool { return k.IsFormer(configured) })
 	for i, k := range answer.Keys {
 		shown := *k
 		shown.Earlier = nil // which the commands of earlier programs cannot read
 		answer.Keys[i] = &shown
 	}
-	for _, k := range s.configuredKeys() {
+	for _, k := range configured {
 		if !slices.Contains(answer.Revoked, k.Fingerprint) && !slices.ContainsFunc(answer.Keys,
 			func(other *catalog.HostKey) bool {
 				return other.Fingerprint == k.Fingerprint && other.Address == k.Address

@@ -106,6 +106,9 @@ func (s *Server) assignSlots(ctx context.Context) {
 		s.addSlots(ctx, &v)
 		return
 	}
+	if s.cfg.BeganAlone { // a newcomer may have registered first
+		v.hosts = slices.DeleteFunc(slices.Clone(v.hosts), func(h *catalog.Host) bool { return h.ID != s.cfg.HostID })
+	}
 	if v.removed || !ok || len(v.hosts) < s.cfg.ExpectBackends {
 		return
 	}
@@ -227,6 +230,9 @@ func (s *Server) topology() *metadata.Topology {
 			if !slices.Contains(assigned.Members, member) { // a host may replace its own lost replica
 				assigned.Members = append(assigned.Members, member)
 			}
+		}
+		if its.Triples() {
+			assigned.Members = assigned.Members[:1]
 		}
 		assigned.Leader, assigned.Term = slotLeader(slot, placed, fresh)
 		t.Slots = append(t.Slots, assigned)

@@ -62,6 +62,8 @@ func (s *Server) changeMember(ctx context.Context, step *placement.Step) error {
 		return s.replica.AddLearner(ctx, step.Member, step.Index)
 	case placement.Promote:
 		return s.replica.Promote(ctx, step.Member, step.Index)
+	case placement.PromoteAll:
+		return s.replica.PromoteAll(ctx, step.Index)
 	case placement.Remove:
 		return s.replica.Remove(ctx, step.Member, step.Index)
 	default:
@@ -76,10 +78,29 @@ func (p *placementState) memberStep(ctx context.Context) placement.Step {
 	if len(keys) == 0 { // no host was ever invited or revoked
 		return placement.Step{}
 	}
-	cell, staying := catalogCell(keys, s.queryMembers(ctx, keys, s.replica.Status()))
+	heard := s.queryMembers(ctx, keys, s.replica.Status())
+	if s.cfg.BeganAlone && len(heard[0].Configuration.Voters) == 1 {
+		v := s.view()
+		cell := s.cell(&v, s.host.Clock.Now())
+		cell.Alone = &heard[0]
+		p.note(cell, now)
+		return cell.GrowCatalog(keys, heard)
+	}
+	cell, staying := catalogCell(keys, heard)
 	cell.ReplaceAfter, cell.SettleTime = s.cfg.ReplaceAfter, s.cfg.SettleTime
 	p.note(cell, now)
 	return nextMember(cell, staying)
+}
+
+// alone returns the status of the catalog if this is a single machine that has not grown yet, and otherwise nil.
+func (s *Server) alone() *replicas.Status {
+	if !s.cfg.BeganAlone {
+		return nil
+	}
+	if own := s.replica.Status(); own.Number == 0 && len(own.Configuration.Voters) == 1 {
+		return &own
+	}
+	return nil
 }
 
 // queryMembers returns the status of the catalog's replica on each reachable host, the leader's first.

@@ -213,7 +213,8 @@ func (s *Server) ask(ctx context.Context, step *placement.Step) (failed *placeme
 
 // cell returns what this host knows of the backend hosts and their slots.
 func (s *Server) cell(v *view, now time.Time) *placement.Cell {
-	cell := &placement.Cell{Replicas: s.cfg.Replicas, ReplaceAfter: s.cfg.ReplaceAfter, SettleTime: s.cfg.SettleTime}
+	cell := &placement.Cell{Replicas: s.cfg.Replicas, ReplaceAfter: s.cfg.ReplaceAfter, SettleTime: s.cfg.SettleTime,
+		Alone: s.alone()}
 	heard := make([][]replicas.Status, len(v.slots))
 	for _, h := range v.hosts {
 		host := placement.Host{ID: h.ID, Zone: h.Zone, Incarnation: h.Incarnation, Decided: v.decided[h.ID],

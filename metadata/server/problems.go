@@ -51,7 +51,7 @@ func (s *Server) findProblems(now time.Time) []health.Problem {
 			problems = append(problems, health.Problem{Code: health.NoLeader, Subject: subject,
 				Text: "no replica leads; its messages cannot be used"})
 		}
-		if its.Changed && !its.Changing() && len(its.Replicas) == 1 && s.cfg.Replicas > 1 {
+		if its.Changed && !its.Changing() && len(its.Replicas) == 1 && s.cfg.Replicas > 1 && s.alone() == nil {
 			text := health.SoleReplicaText(its.Replicas[0].HostID)
 			problems = append(problems, health.Problem{Code: health.ReplicaMissing, Subject: subject, Text: text})
 		}

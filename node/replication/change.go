@@ -58,6 +58,43 @@ func (r *Replica) Promote(ctx context.Context, name MemberName, index uint64) er
 	})
 }
 
+// PromoteAll makes all learners voters, if they store the leader's present log within changeTimeout. A group that grows
+// from one voter to three depends on the second voter between the two changes, so they follow each other at once. After
+// an error some learners may vote. For the rest see AddLearner.
+func (r *Replica) PromoteAll(ctx context.Context, index uint64) error {
+	latest := r.members.latest()
+	if err := r.awaitLearners(ctx, latest); err != nil {
+		return err
+	}
+	for _, name := range latest.Learners {
+		if err := r.Promote(ctx, name, index); err != nil {
+			return err
+		}
+		index = 0
+	}
+	return nil
+}
+
+// awaitLearners appends an entry, and waits until all learners have stored it. A heartbeat says nothing of their disks.
+func (r *Replica) awaitLearners(ctx context.Context, c *Configuration) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	before := r.logs.lastIndex()
+	if err := r.ReadBarrier(ctx); err != nil {
+		return err
+	}
+	for r.IsLeader() {
+		progress := r.currentRaft().transport.progress()
+		if !slices.ContainsFunc(c.Learners, func(name MemberName) bool { return progress[name].match <= before }) {
+			return nil
+		}
+		if node.Wait(ctx, r.groups.host.Clock, answerPoll) != nil {
+			return fmt.Errorf("%w: a learner does not store new entries", ErrChanged)
+		}
+	}
+	return ErrNotLeader
+}
+
 // Remove removes a voter or a learner. It does not remove the leader itself, which must first hand over. For the rest
 // see AddLearner.
 func (r *Replica) Remove(ctx context.Context, name MemberName, index uint64) error {

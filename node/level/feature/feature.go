@@ -218,4 +218,6 @@ const (
 	DatedBackups = 11
 	// BackupGaps lets a backup leave out and name the messages that no host can read.
 	BackupGaps = 11
+	// Newcomers lets a slot with one replica get two more at once, and a single machine change its address.
+	Newcomers = 11
 )
