@@ -75,6 +75,7 @@ var drills = map[string]func(*drill){
 	"catalog-rewound":      catalogRewound,
 	"vip-unheld":           vipInWrongZone,
 	"founding":             founderMissing,
+	"alone-outdated":       aloneOutdated,
 	"host-revoked":         hostRevoked,
 	"key-refused":          keyUnknown,
 	"cell-incomplete":      cellIncomplete,

@@ -83,11 +83,15 @@ func (c *configFile) tryCommands(app *kong.Application, path string) (found []er
 			continue
 		}
 		sections++
+		has := func(name string) bool { return c.section(command)[name] != nil || c.content[name] != nil }
 		var lacks []string
 		for _, flag := range command.Flags {
-			if flag.Required && c.section(command)[flag.Name] == nil && c.content[flag.Name] == nil {
+			if flag.Required && !has(flag.Name) {
 				lacks = append(lacks, "--"+flag.Name)
 			}
+		}
+		if command.Name == "serve" && !has("hosts") && !has("alone") {
+			lacks = append(lacks, "--hosts or --alone")
 		}
 		if len(lacks) > 0 {
 			missing = append(missing, fmt.Sprintf("chasqui %s also needs %s, which the file does not have", command.Name,

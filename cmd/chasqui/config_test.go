@@ -51,7 +51,7 @@ func TestConfigCheckShowsAllMistakes(t *testing.T) {
 
 func TestWhatAFileLacksMayBeOnTheCommandLine(t *testing.T) {
 	for file, says := range map[string]string{
-		"serve: {zone: a}": "chasqui serve also needs --data and --hosts, which the file does not have",
+		"serve: {zone: a}": "chasqui serve also needs --data and --hosts or --alone, which the file does not have",
 		"data: d":          "each setting was checked alone: put those of a command such as serve below its name",
 	} {
 		var out bytes.Buffer

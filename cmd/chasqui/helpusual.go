@@ -18,7 +18,7 @@ var usualFlags = map[string][]string{
 	"dev": {"data", "listen", "admin", "auth", "push-allow", "queues", "certificate", "certificate-key"},
 	"up": {"data", "listen", "admin", "frontends", "backends", "zones", "max-memory", "auth", "push-allow", "queues",
 		"certificate", "certificate-key"},
-	"serve": {"data", "hosts", "join", "self", "zone", "listen", "admin", "max-memory", "auth", "push-allow",
+	"serve": {"data", "alone", "hosts", "join", "self", "zone", "listen", "admin", "max-memory", "auth", "push-allow",
 		"certificate", "certificate-key"},
 }
 

@@ -43,6 +43,10 @@ type metadataCommand struct {
 	// cell is the one that the host manages, and installation has the addresses of the metadata hosts, if it is a manager.
 	cell         string
 	installation []cli.Address
+	// beganAlone and hasPeers are those of allRoles.
+	beganAlone, hasPeers bool
+	// invited is set for one of the Members that has joined with a token. It ends when the host stops.
+	invited context.Context
 }
 
 // Help is shown by chasqui metadata --help.
@@ -125,7 +129,7 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 	cfg.Replication = c.group()
 	cfg.ExpectBackends, cfg.Slots, cfg.Replicas = c.ExpectBackends, c.Slots, c.Replicas
 	cfg.DeleteCooldown, cfg.PurgeCooldown, cfg.RestoreWindow = c.Cooldown, c.Cooldown, c.RestoreWindow
-	cfg.ReplaceAfter = c.ReplaceAfter
+	cfg.ReplaceAfter, cfg.BeganAlone = c.ReplaceAfter, c.beganAlone
 	cfg.Shards, cfg.Zones, cfg.PassOn = c.Shards, c.MemberZones, c.PassOn
 	cfg.Ask = func(ctx context.Context, address string, step *placement.Step) error {
 		return backend.ChangeMembers(ctx, p.client, address, backend.Membership{
@@ -201,6 +205,9 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 			if service.IsStandby() {
 				return true, true, "gets its vote when a silent metadata host is back or removed"
 			}
+			if len(catalog.Configuration.Voters) == 1 && p.role == everyRole {
+				return false, false, "votes when two new machines have copied everything"
+			}
 			return false, false, "joins the metadata hosts, and does not vote yet"
 		case catalog.Role == replicas.RoleRejoining:
 			return false, false, "rejoins, led by " + cmp.Or(catalog.Leader, "no host")
@@ -259,11 +266,15 @@ func (c *metadataCommand) joinLater(p *role, groups *replication.Groups, cfg *re
 	}
 	if _, first := c.Members[c.ID]; first {
 		founding, err := groups.HasState(0)
-		if err != nil || founding || !cfg.Rejoin {
+		// The only founder would elect itself with an empty catalog, beside the catalog of its peers.
+		if err != nil || founding || !cfg.Rejoin && !c.hasPeers {
 			return err
 		}
-		joined, err := groups.HasState(number)
-		if err != nil || !joined && !c.haveChanged(p) {
+		joins, err := groups.HasState(number)
+		if joins = joins || c.hasPeers; err == nil && !joins {
+			joins, err = c.haveChanged(p)
+		}
+		if err != nil || !joins {
 			return err
 		}
 	}
@@ -273,14 +284,18 @@ func (c *metadataCommand) joinLater(p *role, groups *replication.Groups, cfg *re
 
 // haveChanged reports whether others than the first metadata hosts vote on the catalog. A founding replica that lost
 // its disk would ask the first ones what it has forgotten. Some may be gone, and the present ones may know more. If no
-// other metadata host answers within askForLatest, nothing has changed.
-func (c *metadataCommand) haveChanged(p *role) bool {
+// other metadata host answers within askForLatest, nothing has changed. An invited host waits for the answer: its
+// cluster may have begun with one host, and then it never had a founding replica.
+func (c *metadataCommand) haveChanged(p *role) (bool, error) {
 	others := c.others(p)
 	if len(others()) == 0 {
-		return false
+		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(p.host.Tasks.Context(), askForLatest)
 	defer cancel()
+	if c.invited != nil {
+		ctx = c.invited
+	}
 	client := metadata.NewClient(p.host, p.client, others)
 	for {
 		status, err := client.Status(ctx)
@@ -289,10 +304,12 @@ func (c *metadataCommand) haveChanged(p *role) bool {
 			return len(voters) != len(c.Members) || slices.ContainsFunc(voters, func(name replicas.MemberName) bool {
 				_, first := c.Members[string(name)]
 				return !first
-			})
+			}), nil
 		}
-		if node.Wait(ctx, p.host.Clock, askForLatest/10) != nil {
-			return false
+		if err := node.Wait(ctx, p.host.Clock, askForLatest/10); err != nil && c.invited != nil {
+			return false, err
+		} else if err != nil {
+			return false, nil
 		}
 	}
 }

@@ -33,13 +33,14 @@ const founders = hosts.Founders
 
 type serveCommand struct {
 	Data      string   `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
-	Hosts     []string `help:"Names of the first three hosts in the network, in the same order on all hosts. They never change." required:"" placeholder:"A,B,C"`
+	Hosts     []string `help:"Names of the first three hosts in the network, in the same order on all hosts. They never change." placeholder:"A,B,C"`
+	Alone     bool     `help:"Run on one machine, without --hosts and a token. Two more machines can join later."`
 	Join      string   `help:"Token of chasqui host invite. Only the first start needs it." placeholder:"TOKEN"`
-	Keyring   string   `help:"Keyring of an earlier cluster, to restore its backup here. Only the first of --hosts reads it, when the cluster is founded." type:"path" placeholder:"FILE"`
-	Self      string   `help:"Name of this host in --hosts, if it cannot be detected from its addresses." placeholder:"NAME"`
+	Keyring   string   `help:"Keyring of an earlier cluster, to restore its backup here. Only the first host reads it, when the cluster is founded." type:"path" placeholder:"FILE"`
+	Self      string   `help:"Name of this host in --hosts, if it cannot be detected from its addresses. With --alone: the name at which further machines will reach it, if that is not its host name." placeholder:"NAME"`
 	Cell      string   `help:"Further cell to which this host belongs, and its first three hosts. chasqui cell add prints it." placeholder:"CELL=D,E,F"`
 	Zone      string   `help:"Data center of this host." default:"local"`
-	Listen    string   `help:"Address for clients. With only a port, the address by which this host reaches the others is used." default:":9324"`
+	Listen    string   `help:"Address for clients. With only a port, the address by which this host reaches the others is used, or all addresses if it began with --alone." default:":9324"`
 	Cluster   string   `help:"Address for the other hosts, for all roles. The port must be the same on all hosts." default:":9350"`
 	Slots     int      `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	MaxMemory *int64   `help:"${maxMemory}" type:"size" mib:"" placeholder:"SIZE"`
@@ -59,10 +60,14 @@ type serveCommand struct {
 
 // Help is shown by chasqui serve --help.
 func (*serveCommand) Help() string {
-	return `Start the same command on three machines. They wait for each other, and then form a cluster. Each has all roles: metadata,
-backend, frontend and balancer. The first start needs all three; later any one may be down.
+	return `Run it on one machine with --alone, or start the same command on three. They wait for each other, and then form a cluster.
+Each has all roles: metadata, backend, frontend and balancer. The first start needs all three; later any one may be down.
 
-Example:
+Example, on one machine. To grow to three, add two hosts as below:
+
+    chasqui serve --alone --data /var/lib/chasqui
+
+On three machines:
 
     chasqui host invite --found          # once, anywhere; prints a token
     chasqui serve --data /var/lib/chasqui --hosts a.example,b.example,c.example --join TOKEN
@@ -85,7 +90,10 @@ If the replacement has another name, here d.example:
 
 // Validate is called with the command line. Without it neither Validate of the embedded flags would be.
 func (c *serveCommand) Validate() error {
-	if len(c.Hosts) != founders {
+	if err := c.validateAlone(); err != nil {
+		return err
+	}
+	if len(c.Hosts) != founders && !c.Alone {
 		return fmt.Errorf("--hosts %s: name the first three hosts, also on those that are added later",
 			strings.Join(c.Hosts, ","))
 	}
@@ -107,11 +115,16 @@ func (c *serveCommand) Validate() error {
 
 // Run runs a host until it is told to stop.
 func (c *serveCommand) Run(g *cli.Global) error {
-	return explainDamage(c.run(g), c.Data, os.Args)
+	m := &allRoles{serveCommand: c, global: g}
+	err := m.run()
+	if m.beganAlone && !m.hasPeers {
+		return explainSoleDamage(err, c.Data)
+	}
+	return explainDamage(err, c.Data, os.Args)
 }
 
-func (c *serveCommand) run(g *cli.Global) error {
-	m := &allRoles{serveCommand: c, global: g}
+func (m *allRoles) run() error {
+	c, g := m.serveCommand, m.global
 	if err := m.identify(); err != nil {
 		return err
 	}
@@ -121,7 +134,7 @@ func (c *serveCommand) run(g *cli.Global) error {
 	}
 	p, err := openProcess(g, processOptions{
 		role: everyRole, id: m.id, data: c.Data, spaceBytes: c.spaceBytes(), listen: m.listensAt(), listenFlag: "--cluster",
-		admin: c.Admin, keys: m, address: m.address(m.id), managers: cli.Texts(m.managers()),
+		admin: c.Admin, keys: m, address: m.address(m.name), managers: cli.Texts(m.managers()),
 	})
 	if err != nil {
 		return err
@@ -138,7 +151,7 @@ func (c *serveCommand) run(g *cli.Global) error {
 	whole.serves = func(ctx context.Context) (bool, string) {
 		return m.judge(func(r *role) (bool, string) { return r.serving(ctx) })
 	}
-	whole.serve(m.address(m.id), func(ctx context.Context) (bool, string) {
+	whole.serve(m.address(m.name), func(ctx context.Context) (bool, string) {
 		return m.judge(func(r *role) (bool, string) { return r.health(ctx) })
 	})
 	starting := p.host.Tasks.Group()
@@ -159,7 +172,8 @@ type allRoles struct {
 	global  *cli.Global
 	process *process
 	token   *secure.Token // nil if none was given
-	id      string        // the host's name in the network
+	id      string        // the name that the host had at its first start
+	name    string        // in the network. It differs from id only if the host was renamed while it was alone
 	place   int           // among the founders, -1 if it is none of them
 	// authority is a file with certificates that clients must be told to trust, "" if there is none.
 	authority string
@@ -171,6 +185,10 @@ type allRoles struct {
 	catalog  bool             // the host is a metadata host
 	founding *secure.Founding // nil if the host is no founder
 	founds   bool             // the cluster, together with the others
+
+	// beganAlone is true if the host has founded the cluster by itself, or is about to. hasPeers then says whether other
+	// hosts had joined when it started.
+	beganAlone, hasPeers bool
 }
 
 // address returns where the host of a name answers other hosts.
@@ -180,6 +198,9 @@ func (m *allRoles) address(name string) string {
 }
 
 func (m *allRoles) metadataHosts() []cli.Address {
+	if m.beganAlone { // it knows the others by their keys
+		return []cli.Address{cli.Address(m.address(m.name))}
+	}
 	var all []cli.Address
 	for _, name := range m.Hosts {
 		all = append(all, cli.Address(m.address(name)))
@@ -224,6 +245,9 @@ func (m *allRoles) identify() error {
 		nil {
 		return err
 	}
+	if err := m.identifyAlone(host, owner); err != nil || m.beganAlone {
+		return err
+	}
 	if m.id = cmp.Or(m.Self, owner.ID); m.id == "" && m.token != nil {
 		m.id = m.token.ID
 	}
@@ -240,8 +264,8 @@ func (m *allRoles) identify() error {
 		}
 		m.id = own[0]
 	}
-	m.place = slices.Index(m.Hosts, m.id)
-	return m.findCell(host.Disk)
+	m.name, m.place = m.id, slices.Index(m.Hosts, m.id)
+	return cmp.Or(m.checkNewcomer(host.Disk), m.findCell(host.Disk))
 }
 
 // ownerOfKey returns the name of the host whose key is in a data folder, or "". The key is all that is left in a folder
@@ -289,10 +313,16 @@ func isOwn(host node.Host, address string) bool {
 // listensAt returns where the host listens for others. The name of a machine often leads to a loopback address on the
 // machine itself, so a host with a name listens on all addresses.
 func (m *allRoles) listensAt() string {
-	if given, _, _ := net.SplitHostPort(m.Cluster); given != "" || !isIP(m.id) {
+	if given, _, _ := net.SplitHostPort(m.Cluster); given != "" || !m.listensOnName() {
 		return m.Cluster
 	}
-	return m.address(m.id)
+	return m.address(m.name)
+}
+
+// listensOnName reports whether the host listens only on the IP address that is its name. A host that began alone must
+// outlive its address.
+func (m *allRoles) listensOnName() bool {
+	return isIP(m.name) && (!m.beganAlone || cli.IsLoopback(m.address(m.name)))
 }
 
 func isIP(name string) bool {
@@ -303,7 +333,11 @@ func isIP(name string) bool {
 // Open returns the network between the hosts, as openProcess asks for it. A host that is not known yet gets one that
 // reaches only itself.
 func (m *allRoles) Open(g *cli.Global, host node.Host, _ rpc.Peer, address string) (*secure.Network, error) {
-	network, err := m.join(g, host, address)
+	join := m.join
+	if m.beganAlone {
+		join = m.foundAlone
+	}
+	network, err := join(g, host, address)
 	if err != nil {
 		return nil, err
 	}
@@ -355,7 +389,7 @@ func (m *allRoles) prepare() error {
 	if (!m.catalog || m.place < 0) && !m.manages() && !datadir.HoldsJournal(p.host.Disk) {
 		m.Rejoin = true
 	}
-	if m.catalog && m.place >= 0 {
+	if m.catalog && m.place >= 0 && !m.beganAlone {
 		var hosts []secure.Pin
 		for _, name := range m.Hosts {
 			hosts = append(hosts, secure.Pin{Peer: rpc.Peer{Role: secure.FounderRoles, ID: name}, Address: m.address(name)})
@@ -374,11 +408,14 @@ func (m *allRoles) prepare() error {
 			m.Rejoin = true
 		}
 	}
-	file := localcluster.New(m.clientsReach(), m.Slots, os.Getpid(), []localcluster.Process{{
-		Role: everyRole, ID: m.id, Address: m.clientsReach(), RPC: m.address(m.id), Admin: p.admin.Address(),
+	file := localcluster.New(m.commandsReach(), m.Slots, os.Getpid(), []localcluster.Process{{
+		Role: everyRole, ID: m.id, Address: m.clientsReach(), RPC: m.address(m.name), Admin: p.admin.Address(),
 		PID: os.Getpid(),
 	}})
 	file.Keyring, file.Secured, file.Metadata = true, true, cli.Texts(m.metadataHosts())
+	if m.beganAlone {
+		file.Local = cli.LocalAddress(m.listensAt())
+	}
 	// a host must also start to make room
 	if err := file.Save(p.host.Disk); err != nil && !errors.Is(err, node.ErrDiskFull) {
 		return err
@@ -419,21 +456,14 @@ func (m *allRoles) judge(ask func(r *role) (bool, string)) (well bool, detail st
 // others.
 func (m *allRoles) start(ctx context.Context) error {
 	p := m.process
-	if m.founds {
+	if m.founds && !m.beganAlone {
 		if err := m.found(ctx); err != nil {
 			return err
 		}
 		m.process.host.Problems.Clear(health.Founding, "")
 	}
 	if m.catalog {
-		metadata := metadataCommand{
-			ID: m.id, Members: map[string]string{}, ExpectBackends: founders, Slots: m.Slots, Replicas: founders,
-			catalogFlags: m.catalogFlags, replicaFlags: m.replicaFlags,
-		}
-		for _, name := range m.Hosts {
-			metadata.Members[name] = m.address(name)
-		}
-		if err := metadata.start(m.global, p.as(metadataHost)); err != nil {
+		if err := m.startMetadata(ctx); err != nil {
 			return err
 		}
 	}
@@ -443,7 +473,7 @@ func (m *allRoles) start(ctx context.Context) error {
 		}
 	}
 	backend := backendCommand{
-		ID: m.id, Advertise: m.address(m.id), Metadata: m.metadataHosts(), Managers: m.managers(), Zone: m.Zone,
+		ID: m.id, Advertise: m.address(m.name), Metadata: m.metadataHosts(), Managers: m.managers(), Zone: m.Zone,
 		MaxMemory: m.MaxMemory, ApplyLog: m.ApplyLog, backlogFlags: m.backlogFlags, replicaFlags: m.replicaFlags,
 	}
 	if _, err := backend.start(p.as(backendHost)); err != nil {
@@ -465,17 +495,47 @@ func (m *allRoles) start(ctx context.Context) error {
 	return m.tell(ctx)
 }
 
+// startMetadata starts the role of a metadata host.
+func (m *allRoles) startMetadata(ctx context.Context) error {
+	metadata := metadataCommand{
+		ID: m.id, Members: map[string]string{}, ExpectBackends: founders, Slots: m.Slots, Replicas: founders,
+		catalogFlags: m.catalogFlags, replicaFlags: m.replicaFlags,
+	}
+	for _, name := range m.Hosts {
+		metadata.Members[name] = m.address(name)
+	}
+	if m.beganAlone {
+		m.configureAlone(&metadata)
+	} else if m.founding != nil && !m.founding.Done() {
+		metadata.invited = ctx
+	}
+	if err := metadata.start(m.global, m.process.as(metadataHost)); err != nil {
+		return err
+	}
+	if m.Alone {
+		m.process.host.Tasks.Go("watch for growth", m.watchGrowth)
+	}
+	return nil
+}
+
 // found takes part in founding the cluster until that is done. The first host provides the keyring for all.
-func (m *allRoles) found(ctx context.Context) error {
-	host := m.process.host
+func (m *allRoles) found(ctx context.Context) (err error) {
+	if m.founding.MakeShared, err = m.keyringMaker(m.process.host); err != nil {
+		return err
+	}
+	return m.founding.Run(ctx)
+}
+
+// keyringMaker returns a function that gives a new cluster its keyring.
+func (m *allRoles) keyringMaker(host node.Host) (func() error, error) {
 	var given *encryption.Keyring
 	_, err := encryption.Load(host.Disk, keyringFile)
 	if errors.Is(err, fs.ErrNotExist) && m.place == 0 && m.Keyring != "" { // a wrong --keyring fails at once
 		if given, err = accounts.LoadKeyring(m.global, m.Keyring); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	m.founding.MakeShared = func() error {
+	return func() error {
 		if _, err := encryption.Load(host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -484,8 +544,7 @@ func (m *allRoles) found(ctx context.Context) error {
 		}
 		_, err := datadir.MakeKeyring(host, keyringFile)
 		return err
-	}
-	return m.founding.Run(ctx)
+	}, nil
 }
 
 // keyringPause is the time between two attempts to get the keyring.
@@ -524,7 +583,7 @@ func (m *allRoles) fetchKeyring(ctx context.Context) (*encryption.Keyring, error
 	var silent []string
 	for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
 		name, _, _ := net.SplitHostPort(address)
-		if name == m.id {
+		if name == m.name {
 			continue
 		}
 		keyring, err := encryption.Fetch(ctx, m.process.client, address)
@@ -567,9 +626,12 @@ func (m *allRoles) tell(ctx context.Context) error {
 	if err != nil {
 		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
 	}
-	next := ""
+	next, where := "", " on one of the first three hosts"
+	if m.founds && m.beganAlone {
+		next, where = m.describeNewAlone(), ""
+	}
 	if m.Auth == "on" && m.founds {
-		next += "Make the first access key on one of the first three hosts: " + os.Args[0] + " key create --root --data " +
+		next += "Make the first access key" + where + ": " + os.Args[0] + " key create --root --data " +
 			cli.Quote(m.Data) + "\n"
 	}
 	// the link of that command logs a user in, so it must not be in the log of a service

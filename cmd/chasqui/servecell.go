@@ -121,7 +121,7 @@ func (m *allRoles) cellIsFounded(ctx context.Context) (bool, error) {
 func (m *allRoles) isRegistered(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askForLatest)
 	defer cancel()
-	others := slices.DeleteFunc(cli.Texts(m.managers()), func(address string) bool { return address == m.address(m.id) })
+	others := slices.DeleteFunc(cli.Texts(m.managers()), func(address string) bool { return address == m.address(m.name) })
 	client := metadata.NewClient(m.process.host, m.process.client, metadata.At(others...))
 	for {
 		if status, err := client.Status(ctx); err == nil {

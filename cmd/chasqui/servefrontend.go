@@ -26,20 +26,29 @@ import (
 
 // endpoint returns the URL that clients use.
 func (m *allRoles) endpoint() string {
-	return m.apiFlags.endpoint(m.clientsReach(), m.Certificate != "")
+	return m.apiFlags.endpoint(m.commandsReach(), m.Certificate != "")
+}
+
+// commandsReach returns the address of this host for clients on its machine. No DNS may know the host name of a single
+// machine.
+func (m *allRoles) commandsReach() string {
+	if m.Alone && m.Self == "" && m.Certificate == "" && !m.listensOnName() {
+		return cli.LocalAddress(m.Listen)
+	}
+	return m.clientsReach()
 }
 
 // clientsReach returns the address of this host for clients.
 func (m *allRoles) clientsReach() string {
 	given, port, _ := net.SplitHostPort(m.Listen)
-	return net.JoinHostPort(cmp.Or(given, m.id), port)
+	return net.JoinHostPort(cmp.Or(given, m.name), port)
 }
 
 // balancersReach returns the address of the frontend for the balancers of other hosts. They believe it only if it has
 // the name under which they know this host.
 func (m *allRoles) balancersReach() string {
 	_, port, _ := net.SplitHostPort(m.Listen)
-	return net.JoinHostPort(m.id, port)
+	return net.JoinHostPort(m.name, port)
 }
 
 // entrance is the socket by which balancers reach what serves clients on this host.
@@ -169,10 +178,13 @@ func addCertificate(host node.Host, page *metrics.Page, admin string) {
 }
 
 // clientAddresses returns where clients are served. That must not be all addresses: the balancer beside the frontend
-// has others for the same port.
+// has others for the same port. But a host that began alone keeps all addresses, because its clients may use any.
 func (m *allRoles) clientAddresses(ctx context.Context) ([]string, error) {
-	if given, _, _ := net.SplitHostPort(m.Listen); given != "" || isIP(m.id) {
+	if given, _, _ := net.SplitHostPort(m.Listen); given != "" || m.listensOnName() {
 		return []string{m.clientsReach()}, nil
+	}
+	if m.beganAlone {
+		return []string{m.Listen}, nil
 	}
 	own, err := m.outwardAddress(ctx)
 	if err != nil {
@@ -200,7 +212,7 @@ func (m *allRoles) outwardAddress(ctx context.Context) (string, error) {
 	for {
 		// The hosts of --hosts may all have been replaced.
 		for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
-			if address == m.address(m.id) {
+			if address == m.address(m.name) {
 				continue
 			}
 			soon, cancel := context.WithTimeout(ctx, outwardTimeout) // the system itself tries for two minutes

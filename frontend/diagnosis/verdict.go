@@ -91,7 +91,8 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 		return Verdict{Kind: HostProblems, Severity: problems.severity, Since: problems.since, count: 1}
 	case problems.count > 1:
 		return Verdict{Kind: HostProblems, Severity: problems.severity, count: problems.count}
-	case category == health.CategoryLayout && losses.count == 0 && len(concerns) > 0: // the layout may stay for years
+	case (category == health.CategoryLayout || category == health.CategorySetting) && losses.count == 0 &&
+		len(concerns) > 0: // these notices may stay for years
 		return Verdict{Kind: QueuesNeedAttention, Severity: health.Warning, count: len(concerns)}
 	case notices.count > 0 && (losses.count == 0 || harmOf(category) < harmNone):
 		return Verdict{Kind: Notices, Severity: notices.severity, Since: notices.since, category: category}

@@ -176,6 +176,8 @@ const (
 	CellsFull Code = "cells-full"
 	// LayoutUnsafe: the loss of one data center or host would stop a group, even if all its copies were whole.
 	LayoutUnsafe Code = "layout-unsafe"
+	// AloneOutdated: the first machine of a cluster that has grown still starts with --alone.
+	AloneOutdated Code = "alone-outdated"
 	// CellForgotten: the managers of a cell have lost what they knew of it.
 	CellForgotten Code = "cell-forgotten"
 )
@@ -236,6 +238,7 @@ const (
 	CategoryCap                      // a cap is nearly reached
 	CategoryFrontend                 // other frontends do the background work of a frontend
 	CategoryLayout                   // copies are too few, or too many are in one data center
+	CategorySetting                  // a setting of a host no longer fits the cluster
 )
 
 // kind has the properties that all problems with one code share.
@@ -288,6 +291,8 @@ var kinds = map[Code]kind{
 	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
 		remedy: "Add hosts, so that no data center and no host has half of the copies. That needs three of each: see " +
 			"docs/data-centers.md. Until then, keep backups at another place."},
+	AloneOutdated: {severity: Notice, category: CategorySetting,
+		remedy: "In the settings of this machine, replace --alone by the --hosts of the other two. Then restart it."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +

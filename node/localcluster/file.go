@@ -57,6 +57,8 @@ type File struct {
 	// Metadata are the RPC addresses of the metadata hosts of a cluster on several machines (chasqui serve). Processes
 	// then holds only this machine's process, whose data folder contains the file.
 	Metadata []string `json:"metadata,omitempty"`
+	// Local is where this machine reaches the RPC address of that process without the DNS, or "".
+	Local string `json:"local,omitempty"`
 }
 
 // Process is one process of a cluster.

@@ -1,9 +1,11 @@
 package localcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"path"
 	"slices"
 
@@ -84,6 +86,9 @@ func (f *File) Network(host node.Host, data node.Disk) (node.Network, error) {
 	host.Disk = data
 	if len(f.Metadata) > 0 {
 		self := f.Processes[0]
+		if f.Local != "" {
+			host.Network = shortcut{host.Network, self.RPC, f.Local}
+		}
 		network, err := secure.Resume(host, secure.Pin{Peer: rpc.Peer{Role: secure.FounderRoles, ID: self.ID},
 			Address: self.RPC})
 		if err != nil {
@@ -101,6 +106,26 @@ func (f *File) Network(host node.Host, data node.Disk) (node.Network, error) {
 		return nil, err
 	}
 	return secure.New(host, key, pins), nil
+}
+
+// shortcut is a network that reaches one address by a local one.
+type shortcut struct {
+	node.Network
+	address, local string
+}
+
+// Dial tries the local address first. A command in another container may share only the data folder.
+func (s shortcut) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if address != s.address || address == s.local {
+		return s.Network.Dial(ctx, address)
+	}
+	conn, err := s.Network.Dial(ctx, s.local)
+	if err != nil {
+		if conn, byName := s.Network.Dial(ctx, address); byName == nil {
+			return conn, nil
+		}
+	}
+	return conn, err
 }
 
 // KeyArgs returns the flags that tell a process its key and those of the others. dataDir is the cluster's data folder

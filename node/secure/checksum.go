@@ -57,11 +57,20 @@ func formatFounders(pins []Pin) []byte {
 	return fmt.Appendf(content, "# %s\n", checksum(content))
 }
 
-// readFounders is ReadPins for a file with a checksum. The checksum covers only the pins, so line ends may change.
+// readFounders is loadFounders with advice.
 func readFounders(disk node.Disk, name string) ([]Pin, error) {
-	content, err := identity.ReadFile(disk, name, pinsBytesMax)
+	pins, err := loadFounders(disk, name)
 	if err != nil {
 		return nil, adviseCopy(err, name)
+	}
+	return pins, nil
+}
+
+// loadFounders is ReadPins for a file with a checksum. The checksum covers only the pins, so line ends may change.
+func loadFounders(disk node.Disk, name string) ([]Pin, error) {
+	content, err := identity.ReadFile(disk, name, pinsBytesMax)
+	if err != nil {
+		return nil, err
 	}
 	pins, err := ParsePins(content)
 	if err == nil && bytes.Contains(content, []byte("# "+checksumPrefix)) &&
@@ -69,7 +78,7 @@ func readFounders(disk node.Disk, name string) ([]Pin, error) {
 		err = errChecksum
 	}
 	if err != nil {
-		return nil, adviseCopy(fmt.Errorf("%s: %w", name, err), name)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return pins, nil
 }

@@ -82,7 +82,8 @@ func (n *Network) ConfiguredPins() []Pin {
 func (n *Network) mergeLocked() {
 	n.pins = make(map[string][]Pin, len(n.file)+len(n.known.Pins))
 	for _, p := range slices.Concat(n.file, n.known.Pins) {
-		if !slices.Contains(n.pins[p.Fingerprint], p) && !slices.Contains(n.known.Revoked, p.Fingerprint) {
+		if !slices.Contains(n.pins[p.Fingerprint], p) && !slices.Contains(n.known.Revoked, p.Fingerprint) &&
+			!n.isFormerLocked(p) {
 			n.pins[p.Fingerprint] = append(n.pins[p.Fingerprint], p)
 		}
 	}

@@ -29,14 +29,18 @@ func (f *ClusterFlags) Service(g *Global) (*Context, error) {
 // Endpoint returns the URL by which clients on this machine reach a server that listens on an address, with or without
 // TLS.
 func Endpoint(listen string, encrypted bool) string {
-	host, port, err := net.SplitHostPort(listen)
-	if err == nil && IsEveryAddress(host) {
-		listen = net.JoinHostPort("127.0.0.1", port)
-	}
 	if encrypted {
-		return "https://" + listen
+		return "https://" + LocalAddress(listen)
 	}
-	return "http://" + listen
+	return "http://" + LocalAddress(listen)
+}
+
+// LocalAddress returns where this machine reaches a server that listens on an address.
+func LocalAddress(listen string) string {
+	if host, port, err := net.SplitHostPort(listen); err == nil && IsEveryAddress(host) {
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listen
 }
 
 // IsEveryAddress reports whether a server that listens on host does so on all addresses of its machine.

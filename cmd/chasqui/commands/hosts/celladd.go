@@ -51,6 +51,11 @@ const (
 // plainName matches the names that --cell can have, and that a shell takes as they are.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_+.@-]+$`)
 
+// IsPlainName reports whether a cell or a machine can have a name.
+func IsPlainName(name string) bool {
+	return len(name) <= catalog.HostIDBytesMax && plainName.MatchString(name)
+}
+
 // cellHost is how one machine of a new cell starts.
 type cellHost struct {
 	Host    string `json:"host"`
@@ -65,7 +70,7 @@ func (c *cellAddCommand) Run(g *cli.Global) error {
 		return cli.Misused("name the first three machines of the cell")
 	}
 	for _, name := range append([]string{c.ID}, c.Hosts...) {
-		if len(name) > catalog.HostIDBytesMax || !plainName.MatchString(name) {
+		if !IsPlainName(name) {
 			return cli.Misused("%q: a name has 1 to %d letters, digits and _+.@-", name, catalog.HostIDBytesMax)
 		}
 	}
@@ -151,6 +156,8 @@ func (c *cellAddCommand) check(ctx context.Context, admin *access.Admin, status 
 		return fmt.Errorf("there are %d cells with those that were removed, the limit", catalog.CellsMax)
 	case slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return len(m.Shards) > 0 }):
 		return errors.New("an installation whose queues are in shards (--shards) has one cell")
+	case singleMachine(status, keys) != nil:
+		return errors.New("the cluster has one machine: first let it grow to three (chasqui host invite --help)")
 	case len(admin.Metadata) < Founders:
 		return cli.Unavailable("only %d metadata hosts are known, and new machines must know %d: first let another one "+
 			"take the place of a lost one (chasqui host invite --help)", len(admin.Metadata), Founders)

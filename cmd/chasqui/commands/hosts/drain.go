@@ -98,6 +98,7 @@ type hostRoles struct {
 	manages       string             // the further cell that it manages, or ""
 	needed        string             // a group of metadata hosts or managers that would stop without it, or ""
 	lastFrontend  bool               // clients would find no other
+	onlyCopy      bool               // see hasOnlyCopy
 	// manager is a client of those that manage the backend host.
 	manager *metadata.Client
 	// managers has a client for each cell that answers.
@@ -111,6 +112,7 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 		return roles, err
 	}
 	roles.needed, roles.lastFrontend = status.GroupLosingQuorum(id), status.LastFrontend(id)
+	roles.onlyCopy = hasOnlyCopy(status, id)
 	roles.answers = slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return m.ID == id })
 	// If no answer names the voters, any metadata host may be among them.
 	roles.votes = status.IsMetadataHost(id) || roles.answers && len(status.CatalogVoters()) == 0
@@ -124,7 +126,9 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 		if m.Reachable && m.ID != id && !leaves && (status.VotesOnCatalog(m) || !roles.answers) {
 			roles.otherMetadata++
 		}
-		if m.Reachable && m.ID != id && !status.VotesOnCatalog(m) && len(status.CatalogVoters()) < metadata.MembersMin {
+		// A single voter has lost no other.
+		if m.Reachable && m.ID != id && !status.VotesOnCatalog(m) && len(status.CatalogVoters()) < metadata.MembersMin &&
+			len(status.CatalogVoters()) != 1 {
 			roles.voterMissing = true
 		}
 	}
@@ -200,6 +204,9 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 		if err := roles.mayLeave(a, c.ID); err != nil {
 			return roles, err
 		}
+	}
+	if roles.onlyCopy {
+		return roles, cli.Unavailable("%s must not stop now: %s", c.ID, onlyCopy)
 	}
 	if roles.needed != "" {
 		return roles, cli.Unavailable("%s must not stop now: too few others follow the leader of %s", c.ID, roles.needed)

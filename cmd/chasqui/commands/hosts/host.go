@@ -40,12 +40,16 @@ type inviteCommand struct {
 	Roles               string        `name:"role" help:"all: invite a host of chasqui serve. Its id is its name in the network, and it gets the roles of a lost host with this name. metadata+all: it also becomes a metadata host." enum:"all,metadata+all," default:"" placeholder:"all"`
 	Valid               time.Duration `help:"How long the token is valid, up to 24h." default:"1h"`
 	access.AdminCommand `embed:""`
+
+	note string // for the operator, beside the token
 }
 
 // Help is shown by chasqui host invite --help.
 func (*inviteCommand) Help() string {
 	return `The address is that of --advertise or --listen for a backend host, and --control for the others. The token admits one host: the
 first one that uses it. Keep it secret. The variable CHASQUI_JOIN replaces --join, and is not shown in lists of processes.
+
+A machine of "chasqui serve --alone" grows to three when two machines with --role all have joined.
 
 Examples:
 
@@ -84,6 +88,11 @@ func (c *inviteCommand) Run(g *cli.Global) error {
 		token, err := invite(ctx, admin, rpc.Peer{Role: c.Role, ID: c.ID}, c.Address, c.Valid)
 		if err != nil {
 			return err
+		}
+		if g.OnTerminal() {
+			if _, err := fmt.Fprint(g.Stderr, c.note); err != nil {
+				return err
+			}
 		}
 		return cli.Show(g.Stdout, c.Output, map[string]any{"token": token}, nil, [][]string{{token}})
 	})
@@ -155,6 +164,9 @@ func (c *inviteCommand) complete(ctx context.Context, admin *access.Admin) error
 		return err
 	}
 	c.Role, err = c.rolesOfMachine(status, keys)
+	if first := singleMachine(status, keys); first != nil && err == nil {
+		return c.completeNewcomer(first, keys)
+	}
 	return err
 }
 

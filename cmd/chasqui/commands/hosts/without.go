@@ -71,6 +71,9 @@ func (c *mayStopCommand) obstacle(ctx context.Context, admin *access.Admin) (str
 	if !isKnown(status, c.ID) {
 		return "", cli.NotFound("the metadata hosts know no host %s", c.ID)
 	}
+	if hasOnlyCopy(status, c.ID) {
+		return onlyCopy, nil
+	}
 	return status.StopObstacle(c.ID), nil
 }
 

@@ -1,0 +1,53 @@
+package hosts
+
+import (
+	"fmt"
+	"net"
+	"slices"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node/secure"
+)
+
+// onlyCopy says why a single machine cannot stop unnoticed.
+const onlyCopy = "it has the only copy, so clients wait until it is back. A restart loses no message"
+
+// hasOnlyCopy reports whether a host stores messages, and is the only voter of the catalog.
+func hasOnlyCopy(status *metadata.Status, id string) bool {
+	return len(status.CatalogVoters()) == 1 && status.IsMetadataHost(id) && isRegistered(status, id)
+}
+
+// singleMachine returns the key of a machine of "serve --alone" that has not grown yet, or nil.
+func singleMachine(status *metadata.Status, keys *metadata.HostKeys) *catalog.HostKey {
+	at := slices.IndexFunc(keys.Keys, func(k *catalog.HostKey) bool {
+		return k.Role == secure.FounderRoles && status.IsMetadataHost(k.ID)
+	})
+	if at < 0 || len(status.CatalogVoters()) != 1 {
+		return nil
+	}
+	return keys.Keys[at]
+}
+
+// completeNewcomer makes the invited machine a metadata host, unless two have joined the first machine already.
+// Invitations do not count: they may have a wrong name.
+func (c *inviteCommand) completeNewcomer(first *catalog.HostKey, keys *metadata.HostKeys) error {
+	name, port, _ := net.SplitHostPort(first.Address)
+	if cli.IsLoopback(first.Address) && !cli.IsLoopback(c.Address) {
+		return fmt.Errorf("%s could not reach this machine at %s: restart it with --self NAME and --cluster :%s", c.ID,
+			first.Address, port)
+	}
+	joined := 0
+	for _, k := range keys.Keys {
+		if k.Role == secure.FounderRoles && k.Fingerprint != "" {
+			joined++
+		}
+	}
+	if joined < Founders {
+		c.Role = secure.FounderRoles
+		c.note = fmt.Sprintf("The cluster grows when two new machines run. Start each with its token, and with --hosts "+
+			"%s,SECOND,THIRD. Both must reach %s\n", name, first.Address)
+	}
+	return nil
+}
