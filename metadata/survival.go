@@ -34,11 +34,15 @@ func (s *Status) Survival() Survival {
 	if !slices.ContainsFunc(groups, func(g copies.Group) bool { return len(g.Copies) != 1 }) {
 		return Survival{Text: "has one copy of its data, and " + fails + "that disk"}
 	}
+	if short := withoutMajority(groups); short != "" { // any host would be the weakest, also a dead one
+		return Survival{Text: "would not survive another loss: " + short + s.newCopy()}
+	}
 	if id, obstacle := s.weakest(groups, func(c copies.Copy) string { return c.ID }); id != "" {
 		return Survival{Text: fails + id + ": " + obstacle + s.newCopy()}
 	}
 	found := Survival{Host: true, Text: survives + "machine"}
-	if machine, _ := s.weakest(groups, func(c copies.Copy) string { return c.Machine }); machine != "" {
+	machine := s.SharedMachine()
+	if machine != "" {
 		found.Text = survives + "host, but several of them share the machine " + machine
 	}
 	zone, _ := s.weakest(groups, zoneOf)
@@ -50,11 +54,35 @@ func (s *Status) Survival() Survival {
 		found.Text += "; the data center of " + unplaced + " is unknown (--zone)"
 	default:
 		found.Zone, found.Text = true, survives+"data center"
+		if machine != "" {
+			found.Text += ", but several hosts share the machine " + machine
+		}
 	}
 	if at := slices.IndexFunc(s.Edge, func(e EdgeView) bool { return s.LastFrontend(e.ID) }); at >= 0 {
 		found.Text += "; only " + s.Edge[at].ID + " serves clients"
 	}
 	return found
+}
+
+// SharedMachine returns a machine whose loss would stop a group, or "". If the loss of any one host is survived,
+// several hosts share this machine.
+func (s *Status) SharedMachine() string {
+	machine, _ := s.weakest(s.groups(), func(c copies.Copy) string { return c.Machine })
+	return machine
+}
+
+// withoutMajority says why a group already lacks a majority of whole copies, or returns "".
+func withoutMajority(groups []copies.Group) string {
+	for _, g := range groups {
+		switch spare, gap := g.Spare(copies.Nothing); {
+		case spare >= 0 || len(g.Copies) == 0:
+		case !g.Led:
+			return g.Name + " has no leader"
+		default:
+			return g.Name + " has too few whole copies: " + gap
+		}
+	}
+	return ""
 }
 
 // unknownGroups says why the status lacks some groups, or returns "".

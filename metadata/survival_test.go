@@ -59,6 +59,12 @@ func TestWhichLossIsSurvived(t *testing.T) {
 		}, notH0 + "there are too few others", "a copy is missing until new has caught up"},
 		{"a b c", has(health.CopyIncomplete), notH0 + "the copy of h2 is not whole (9s)", ""},
 		{"a b c", func(s *Status) { s.Slots[0].Replicas[2].Heard = false }, notH0 + "h2 does not answer", ""},
+		{"a b c", func(s *Status) { s.Slots[0].Replicas[0].Heard = false },
+			"would not survive another loss: slot-0 has no leader", ""},
+		{"a b c", func(s *Status) { s.Slots[0].Replicas[1].Heard, s.Slots[0].Replicas[2].Heard = false, false },
+			"would not survive another loss: slot-0 has too few whole copies: h1 does not answer", ""},
+		{"a b c", func(s *Status) { s.Backends[1].Host.Address = "h0:2" },
+			zone + ", but several hosts share the machine h0", ""},
 		{"a b c", has(health.ReadsFail), notH0 + "the copy of h2 is not whole (9s)", ""},
 		{"a b c", has(health.DiskFull), notH0 + "h2 is behind the leader, and its disk is full", ""},
 		{"a a b b c", has(health.CopyIncomplete), notA, ""},
@@ -71,7 +77,7 @@ func TestWhichLossIsSurvived(t *testing.T) {
 		if c.change != nil {
 			c.change(s)
 		}
-		want := Survival{Host: strings.HasPrefix(c.want, "survives"), Zone: c.want == zone, Text: c.want}
+		want := Survival{Host: strings.HasPrefix(c.want, "survives"), Zone: strings.HasPrefix(c.want, zone), Text: c.want}
 		require.Equal(t, want, s.Survival(), c.zones)
 		require.Equal(t, want.Host, s.StopObstacle("h0") == "", "zones keep no host from stopping: %s", c.zones)
 		for _, p := range s.LayoutProblems() {
