@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
@@ -47,6 +48,25 @@ func TestConfigCheckShowsAllMistakes(t *testing.T) {
 			require.Equal(t, cli.ExitMisused, codeOf(err))
 		})
 	}
+}
+
+func TestNoSettingRoundsAFraction(t *testing.T) {
+	parser, err := newParser(new(commandLine), nil)
+	require.NoError(t, err)
+	var flags []*kong.Flag
+	addFlags(parser.Model.Node, &flags)
+	for _, flag := range flags {
+		if kind := flag.Target.Type().String(); strings.Contains(kind, "int") || strings.HasSuffix(kind, "Size") {
+			require.Error(t, tryValue(flag, 0.4), flag.Name)
+			require.Error(t, tryValue(flag, 2.5), flag.Name)
+		}
+	}
+	_, err = parse(t, "up", "--config", writeConfig(t, "max-memory: 0.4"))
+	require.ErrorContains(t, err, `max-memory: "0.4" needs a unit`)
+	line, err := parse(t, "up", "--config", writeConfig(t, "{shards: 2.0, max-memory: 1e3, cooldown: 1.5}"))
+	require.NoError(t, err)
+	require.Equal(t, 2, line.Up.Shards)
+	require.Equal(t, 1500*time.Millisecond, line.Up.Cooldown)
 }
 
 func TestWhatAFileLacksMayBeOnTheCommandLine(t *testing.T) {

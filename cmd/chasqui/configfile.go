@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/alecthomas/kong"
 
@@ -177,8 +180,20 @@ func tryValue(flag *kong.Flag, value any) error {
 	if value == nil { // the name stands there alone
 		return nil
 	}
+	if number, ok := value.(float64); ok && number != math.Trunc(number) && isWholeNumber(flag.Target.Type()) {
+		value = strconv.FormatFloat(number, 'f', -1, 64) // a number would be rounded, and this text is refused
+	}
 	scan := kong.Scan().PushTyped(value, kong.FlagValueToken)
 	return flag.Mapper.Decode(&kong.DecodeContext{Value: flag.Value, Scan: scan}, reflect.New(flag.Target.Type()).Elem())
+}
+
+// isWholeNumber reports whether a type is an integer other than a duration, or a pointer to such an integer.
+func isWholeNumber(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	zero := reflect.Zero(t)
+	return (zero.CanInt() || zero.CanUint()) && t != reflect.TypeFor[time.Duration]()
 }
 
 // section returns what the file has below the name of a command, and for the program itself the whole file.

@@ -3,6 +3,7 @@ package bytesize
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -41,7 +42,8 @@ func (s *Size) UnmarshalText(text []byte) error {
 		unit = abbreviations.Replace(unit)
 	}
 	factor, known := units[unit]
-	if value *= factor; err != nil || !known || value > Max || value > 0 && value < 1 {
+	partOfAByte := factor == 1 && value != math.Trunc(value) // the unit was probably forgotten
+	if value *= factor; err != nil || !known || partOfAByte || value > Max || value > 0 && value < 1 {
 		return fmt.Errorf("%q is not a size: write 1000000, 500MB or 1.5GiB", text)
 	}
 	*s = Size(value)

@@ -13,7 +13,7 @@ func TestSizesAreReadAndWritten(t *testing.T) {
 		require.NoError(t, size.UnmarshalText([]byte(text)))
 		require.Equal(t, want, size.String())
 	}
-	for _, text := range []string{"", "-1", "GiB", "1.2.3", "1XB", "0.5", "1e3", "2000PiB"} {
+	for _, text := range []string{"", "-1", "GiB", "1.2.3", "1XB", "0.5", "1.5", "1024.5B", "1e3", "2000PiB"} {
 		require.Error(t, size.UnmarshalText([]byte(text)), text)
 	}
 }

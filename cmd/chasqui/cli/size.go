@@ -21,7 +21,7 @@ func Sizes() kong.Option {
 		}
 		text, unit := fmt.Sprint(token.Value), bytesize.Size(1)
 		if number, ok := token.Value.(float64); ok { // from a configuration file
-			text = strconv.FormatFloat(number, 'f', 0, 64)
+			text = strconv.FormatFloat(number, 'f', -1, 64)
 		}
 		if ctx.Value.Tag.Has("mib") {
 			unit = 1 << 20
@@ -42,10 +42,10 @@ func countOf(text string, unit bytesize.Size) (int64, error) {
 	}
 	var size bytesize.Size
 	switch err := size.UnmarshalText([]byte(text)); {
+	case text != "" && strings.Trim(text, "0123456789. ") == "":
+		return 0, fmt.Errorf("%q needs a unit, such as MiB", text)
 	case err != nil:
 		return 0, err
-	case strings.Trim(text, "0123456789. ") == "":
-		return 0, fmt.Errorf("%q needs a unit, such as MiB", text)
 	case size > 0 && size < unit: // 0 may mean that there is no limit
 		return 0, fmt.Errorf("%s is less than %v", text, unit)
 	}
