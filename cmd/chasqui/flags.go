@@ -44,6 +44,8 @@ type commandLine struct {
 	Man      manCommand      `cmd:"" help:"Print the manual page."`
 	Version  versionCommand  `cmd:"" help:"Print the version."`
 
+	Check status.CheckCommand `cmd:"" help:"Check whether a cluster is ready for production."`
+
 	consoleCommands `embed:""`
 
 	commands.Commands `embed:""`
@@ -77,7 +79,7 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 		queueOutput(&line.Global, restarter)
 	}
 	misspelt := misspeltVariables(parser.Model.Node)
-	if len(misspelt) > 0 && (isServer(command) || command.Name == "check") {
+	if len(misspelt) > 0 && (isServer(command) || command.Path() == "config check") {
 		return misused(command, cli.Misused("%w", errors.Join(misspelt...))) // it may be why something is missing
 	}
 	for _, problem := range append(misspelt, unusedVariables(ctx, command)...) {

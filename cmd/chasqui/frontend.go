@@ -195,6 +195,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		p.run("frontend-server", func() error { return server.Serve(listener) })
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
+	p.setup.frontend.Store(c.describeSetup(keyring != nil))
 	logouts := new(metadata.Logouts)
 	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts, installed); err != nil {
 		return "", err

@@ -63,8 +63,8 @@ var commandGroups = []struct {
 }{
 	{"Start a system:", []string{"dev", "up", "serve"}},
 	{"Use queues:", []string{"queue", "msg", "schedule", "topic", "dlq", "log", "move", "top", "bench", "exam"}},
-	{"Operate a system:", []string{"status", "console", "audit", "usage", "account", "user", "role", "key", "policy",
-		"host", "cell", "vip", "dns-records", "keyring", "backup", "restore", "repair", "export"}},
+	{"Operate a system:", []string{"status", "check", "console", "audit", "usage", "account", "user", "role", "key",
+		"policy", "host", "cell", "vip", "dns-records", "keyring", "backup", "restore", "repair", "export"}},
 	{"Run one process of a cluster:", []string{"balancer", "tls", "frontend", "metadata", "manager", "backend"}},
 	{"Set up this program:", []string{"context", "completion", "config", "man", "version"}},
 }

@@ -46,6 +46,8 @@ type process struct {
 	logged  metrics.By[atomic.Uint64] // lines of the log, by level
 	// gap is what the metadata leader has last said about the copies on this machine.
 	gap atomic.Pointer[reportedGap]
+	// setup is for "chasqui check".
+	setup setupSources
 	// book knows where other hosts answer.
 	book *addressBook
 	// replicas is nil until a role opens them.
@@ -96,9 +98,10 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
+	openFilesMax := host.OpenFilesMax
 	host.OpenFilesMax /= max(1, o.sharers)
 	p := &process{host: host, role: o.role, started: host.Clock.Now(), failed: make(chan error, 1), book: new(addressBook)}
-	p.restarter, p.machine = g.Restarter, g.Machine
+	p.restarter, p.machine, p.setup.openFilesMax = g.Restarter, g.Machine, openFilesMax
 	p.host.Log = countLines(host.Log, &p.logged)
 	host = p.host
 	p.atStop(host.Tasks.Stop)

@@ -132,6 +132,7 @@ func openReplicas(
 	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, datadir.Snapshots, resolve)
 	p.replicas.OnDamage = p.fail
 	p.atStop(p.replicas.Close)
+	p.setup.journal.Store(journal)
 	p.shows(journal.Metrics, p.replicas.Metrics)
 	return p.replicas, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/adminserver"
+	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/node"
 	"chasqui/node/drain"
 	"chasqui/node/hoststatus"
@@ -84,6 +85,7 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 			Admin: p.admin.AdvertisedAddress(p.control),
 		}
 	})
+	hostsetup.Serve(p.server, p.describeSetup)
 	p.run("rpc-server", func() error { return p.server.Serve(p.rpcAt) })
 	r.atStop(p.closeServer)
 }

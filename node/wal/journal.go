@@ -78,10 +78,11 @@ type Stats struct {
 	Frames       uint64
 	BytesWritten int64
 	// Syncs counts the syncs of frames and watermarks since Open; LastSync and MaxSync are their durations, each
-	// with its write.
+	// with its write, and SyncTime is the sum.
 	Syncs    uint64
 	LastSync time.Duration
 	MaxSync  time.Duration
+	SyncTime time.Duration
 	// Sequence is the number of the last durable frame, over the journal's whole life. It never falls: a journal that
 	// opens with a lower number than it had has lost what was durable.
 	Sequence uint64

@@ -267,6 +267,7 @@ func (w *writer) sync(s *segment) error {
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
 	w.journal.stats.Syncs++
+	w.journal.stats.SyncTime += elapsed
 	w.journal.stats.LastSync = elapsed
 	w.journal.stats.MaxSync = max(w.journal.stats.MaxSync, elapsed)
 	return nil

@@ -58,11 +58,13 @@ type Process struct {
 // requests, and all its methods but Mux may be called.
 type Server struct {
 	listener net.Listener
+	clock    node.Clock
 	pages    *http.ServeMux
 	roles    int // that the operating system process runs
 
 	mu        sync.Mutex       // guards the fields below
 	processes []Process        // that have started
+	scraped   time.Time        // when /metrics was last read
 	queues    http.HandlerFunc // answers with the series of queues; nil without a backend host
 }
 
@@ -76,7 +78,7 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 	if err != nil {
 		return nil, nil, err
 	}
-	s = &Server{listener: listener, pages: http.NewServeMux(), roles: roles}
+	s = &Server{listener: listener, clock: host.Clock, pages: http.NewServeMux(), roles: roles}
 	if roles > 0 {
 		s.Handle("GET /livez", func(w http.ResponseWriter, _ *http.Request) { WriteText(w, http.StatusOK, "ok\n") })
 		s.Handle("GET /readyz", s.showReady)
@@ -147,6 +149,16 @@ func (s *Server) AdvertisedAddress(beside string) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(listens.Port())))
 }
 
+// Scraped returns when /metrics was last read, or the zero time.
+func (s *Server) Scraped() time.Time {
+	if s == nil {
+		return time.Time{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.scraped
+}
+
 // Add registers a process that has started.
 func (s *Server) Add(p Process) {
 	if s == nil {
@@ -208,6 +220,9 @@ func (s *Server) showCheck(w http.ResponseWriter, check func(Process) (passes bo
 
 // showMetrics answers with the numbers of all roles.
 func (s *Server) showMetrics(w http.ResponseWriter, _ *http.Request) {
+	s.mu.Lock()
+	s.scraped = s.clock.Now()
+	s.mu.Unlock()
 	page := metrics.NewPage()
 	addRuntime(page)
 	processes, _ := s.started()

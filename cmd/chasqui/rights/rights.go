@@ -7,6 +7,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/leaderless"
+	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/frontend/balancer"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
@@ -96,6 +97,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	rpc.MethodEcho:          {"echo", backendHost},
 	drain.Method:            {"drain", frontendHost},      // only operators ask
 	hoststatus.Method:       {"host_status", backendHost}, // only metadata hosts ask, and only backend hosts
+	hostsetup.Method:        {"host_setup", backendHost},  // only operators ask
 	balancer.MethodPing:     {"balancer_ping", balancerHost},
 	metadata.MethodVIPs:     {"balancer_vips", balancerHost},
 	encryption.Method:       {"keyring_renew", frontendHost},
@@ -217,6 +219,7 @@ var callers = map[rpc.Method][]string{
 	hoststatus.Method:       {metadataHost, managerHost, operator, everyRole},
 	balancer.MethodPing:     {balancerHost},
 	metadata.MethodVIPs:     {balancerHost},
+	hostsetup.Method:        {operator},
 	peek.Method:             {operator},
 	peek.MethodRemove:       {operator},
 	encryption.Method:       {operator},

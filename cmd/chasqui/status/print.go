@@ -69,13 +69,17 @@ func (r *Report) summary(paint painter) string {
 		text += r.LevelNote + "\n"
 	}
 	if r.Backup != nil {
-		age := time.Duration(r.Backup.AgeSeconds) * time.Second
-		if age >= time.Hour {
-			age = age.Truncate(time.Minute)
-		}
-		text += "the last good backup began " + cli.ShortDuration(age) + " ago\n"
+		text += r.Backup.describe() + "\n"
 	}
 	return text
+}
+
+func (b *Backup) describe() string {
+	age := time.Duration(b.AgeSeconds) * time.Second
+	if age >= time.Hour {
+		age = age.Truncate(time.Minute)
+	}
+	return "the last good backup began " + cli.ShortDuration(age) + " ago"
 }
 
 // tablesFor returns the tables, narrower ones if the terminal is too narrow for all.

@@ -1,5 +1,6 @@
 // Package status is the command "chasqui status". It queries the hosts of a cluster, passes their answers to package
-// frontend/diagnosis, and prints the result as tables or as JSON.
+// frontend/diagnosis, and prints the result as tables or as JSON. "chasqui check" (check.go) asks further questions
+// (survey.go), and judges the answers by the checklist for production (checklist.go).
 package status
 
 import (
@@ -30,6 +31,8 @@ type Command struct {
 	Watch            bool          `help:"Refresh the output until Ctrl-C, on a terminal." short:"w"`
 	Output           string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 	Timeout          time.Duration `group:"connection" help:"How long to wait for each host." default:"2s"`
+
+	hostsOnly bool // leaves out the questions about queues and stored settings
 }
 
 // Help is shown by chasqui status --help.
@@ -81,7 +84,7 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 		return nil, err
 	}
 	c.askHosts(host, client, r)
-	if r.Level > 0 && !c.Watch { // these queries are too expensive to repeat each second
+	if r.Level > 0 && !c.Watch && !c.hostsOnly { // these queries are too expensive to repeat each second
 		questions := []func(){func() { c.askQueues(host, client, service, r) }, func() { c.askSettings(host, service, r) }}
 		host.Tasks.Each("ask-cluster", len(questions), func(i int) { questions[i]() })
 	}

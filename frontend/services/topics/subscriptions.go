@@ -241,6 +241,13 @@ func withoutPassword(endpoint string) (shown, login string) {
 	return endpoint, user + ":" + password
 }
 
+// DeadLetterQueue returns the dead-letter queue of a subscription. The result is empty for a record that names none.
+func DeadLetterQueue(record *catalog.Queue) queue.Target {
+	set, _ := settingsOf(record)                           // the record of the signing key has no settings
+	target, _ := deadLetterOf(set[subscriptionDeadLetter]) // a stored policy is valid or empty
+	return target
+}
+
 // deadLetterOf returns the queue that a RedrivePolicy of a subscription names.
 func deadLetterOf(policy string) (queue.Target, error) {
 	var parsed struct {

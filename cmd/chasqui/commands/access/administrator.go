@@ -136,6 +136,19 @@ func (a *Admin) Queues(ctx context.Context, account, prefix string) (found []par
 	return found, err
 }
 
+// Programs returns the programs that have sent or received within an hour. With an error the list may be incomplete.
+func (a *Admin) Programs(ctx context.Context) (found []backend.Consumer, err error) {
+	slots, err := a.Client.Slots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = a.Tell(func(c *partitions.Client) error {
+		found, err = c.Programs(ctx, slots)
+		return err
+	})
+	return found, err
+}
+
 // FrontendFlags name frontends: they alone can seal secrets and open messages.
 type FrontendFlags struct {
 	Control []cli.Address `group:"connection" help:"Addresses for host status (--control) of frontends; not needed with --data." placeholder:"HOST:PORT"`

@@ -64,14 +64,7 @@ func programsOf(ctx context.Context, admin *access.Admin, of *catalog.Identity) 
 			names[cmp.Or(i.Key, i.Role())] = true
 		}
 	}
-	slots, err := admin.Client.Slots(ctx)
-	if err != nil {
-		return nil, err
-	}
-	err = admin.Tell(func(c *partitions.Client) (err error) {
-		found, err = c.Programs(ctx, slots)
-		return err
-	})
+	found, err = admin.Programs(ctx)
 	return slices.DeleteFunc(found, func(program backend.Consumer) bool {
 		name, _, _ := strings.Cut(program.Key, "/") // a session is named ROLE/SESSION
 		return name == "" || !names[name]

@@ -389,21 +389,7 @@ func (*keyringImportCommand) Help() string {
 
 // Run makes a keyring from a copy.
 func (c *keyringImportCommand) Run(g *cli.Global) error {
-	passphrase, saved, err := c.text(g)
-	if err != nil {
-		return err
-	}
-	if c.Copy == cli.StandardInput && c.Passphrase == cli.StandardInput {
-		return cli.Misused("the copy and the passphrase cannot both come from the standard input")
-	}
-	content, err := cli.ReadText(g, c.Copy)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", c.Copy, err)
-	}
-	keyring, err := encryption.Import(c.Copy, string(content), passphrase)
-	if err != nil && saved != passphrase {
-		keyring, err = encryption.Import(c.Copy, string(content), saved)
-	}
+	keyring, err := ReadExportedKeyring(g, c.Copy, c.Passphrase)
 	if err != nil {
 		return err
 	}
@@ -413,6 +399,26 @@ func (c *keyringImportCommand) Run(g *cli.Global) error {
 	}
 	defer host.Tasks.Stop()
 	return keyring.SaveNew(host.Disk, filepath.Base(c.File))
+}
+
+// ReadExportedKeyring decrypts a file of "chasqui keyring export".
+func ReadExportedKeyring(g *cli.Global, file, passphraseFile string) (*encryption.Keyring, error) {
+	passphrase, saved, err := (&passphraseFlag{passphraseFile}).text(g)
+	if err != nil {
+		return nil, err
+	}
+	if file == cli.StandardInput && passphraseFile == cli.StandardInput {
+		return nil, cli.Misused("the copy and the passphrase cannot both come from the standard input")
+	}
+	content, err := cli.ReadText(g, file)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	keyring, err := encryption.Import(file, string(content), passphrase)
+	if err != nil && saved != passphrase {
+		keyring, err = encryption.Import(file, string(content), saved)
+	}
+	return keyring, err
 }
 
 // LoadKeyring reads the keyring of a frontend.
