@@ -50,6 +50,8 @@ type process struct {
 	setup setupSources
 	// book knows where other hosts answer.
 	book *addressBook
+	// tiebreaker is true if its replicas lead only when they must.
+	tiebreaker bool
 	// replicas is nil until a role opens them.
 	replicas  *replication.Groups
 	follows   bool // the keys of the cluster

@@ -131,6 +131,9 @@ func openReplicas(
 	}
 	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, datadir.Snapshots, resolve)
 	p.replicas.OnDamage = p.fail
+	if p.tiebreaker {
+		p.replicas.BecomeTiebreaker()
+	}
 	p.atStop(p.replicas.Close)
 	p.setup.journal.Store(journal)
 	p.shows(journal.Metrics, p.replicas.Metrics)

@@ -47,6 +47,8 @@ type serveCommand struct {
 	ApplyLog  bool     `help:"See chasqui backend." hidden:""`
 	ClientCA  string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 
+	Tiebreaker bool `help:"This machine is at a third place, beside two data centers. It votes and stores encrypted messages, has no keyring, serves no clients, and leads only when it must."`
+
 	apiFlags         `embed:""`
 	certificateFlags `embed:""`
 	proxyFlags       `embed:""`
@@ -90,7 +92,7 @@ If the replacement has another name, here d.example:
 
 // Validate is called with the command line. Without it neither Validate of the embedded flags would be.
 func (c *serveCommand) Validate() error {
-	if err := c.validateAlone(); err != nil {
+	if err := cmp.Or(c.validateTiebreaker(), c.validateAlone()); err != nil {
 		return err
 	}
 	if len(c.Hosts) != founders && !c.Alone {
@@ -140,7 +142,7 @@ func (m *allRoles) run() error {
 		return err
 	}
 	defer p.stop()
-	m.process = p
+	m.process, p.tiebreaker = p, m.Tiebreaker
 	if err := m.prepare(); err != nil {
 		return err
 	}
@@ -213,6 +215,8 @@ func (m *allRoles) roles() string {
 	switch {
 	case m.token != nil && m.token.ID == m.id && isServe(m.token.Role):
 		return m.token.Role
+	case m.Tiebreaker:
+		return secure.TiebreakerRoles
 	case m.place >= 0:
 		return secure.FounderRoles
 	}
@@ -221,7 +225,8 @@ func (m *allRoles) roles() string {
 
 // isServe reports whether a role is one of chasqui serve.
 func isServe(role string) bool {
-	return role == secure.AllRoles || role == secure.FounderRoles || role == secure.ManagerRoles
+	return role == secure.AllRoles || role == secure.FounderRoles || role == secure.ManagerRoles ||
+		role == secure.TiebreakerRoles
 }
 
 // identify finds out which host this is. The data folder knows, once it was used.
@@ -246,7 +251,7 @@ func (m *allRoles) identify() error {
 		return err
 	}
 	if err := m.identifyAlone(host, owner); err != nil || m.beganAlone {
-		return err
+		return cmp.Or(err, m.checkTiebreaker(host))
 	}
 	if m.id = cmp.Or(m.Self, owner.ID); m.id == "" && m.token != nil {
 		m.id = m.token.ID
@@ -265,7 +270,7 @@ func (m *allRoles) identify() error {
 		m.id = own[0]
 	}
 	m.name, m.place = m.id, slices.Index(m.Hosts, m.id)
-	return cmp.Or(m.checkNewcomer(host.Disk), m.findCell(host.Disk))
+	return cmp.Or(m.checkTiebreaker(host), m.checkNewcomer(host.Disk), m.findCell(host.Disk))
 }
 
 // ownerOfKey returns the name of the host whose key is in a data folder, or "". The key is all that is left in a folder
@@ -394,6 +399,7 @@ func (m *allRoles) prepare() error {
 		for _, name := range m.Hosts {
 			hosts = append(hosts, secure.Pin{Peer: rpc.Peer{Role: secure.FounderRoles, ID: name}, Address: m.address(name)})
 		}
+		hosts[m.place].Role = m.roles()
 		var secret []byte
 		if m.token != nil && m.token.ID == "" {
 			secret = m.token.Secret
@@ -443,7 +449,7 @@ func (m *allRoles) judge(ask func(r *role) (bool, string)) (well bool, detail st
 			reasons = append(reasons, r.name+": "+says)
 		}
 	}
-	if !slices.ContainsFunc(roles, func(r *role) bool { return r.name == balancerHost }) { // the last one
+	if !slices.ContainsFunc(roles, func(r *role) bool { return r.name == m.lastRole() }) {
 		return false, strings.Join(append(details, "the others start"), "; ")
 	}
 	if len(reasons) > 0 {
@@ -480,6 +486,9 @@ func (m *allRoles) start(ctx context.Context) error {
 		return err
 	}
 	p.atStop(p.closeServer) // before these two, so that no call finds them closed
+	if m.Tiebreaker {
+		return m.tell(ctx)
+	}
 	keyring, err := m.keyring(ctx)
 	if err != nil {
 		return err
@@ -625,6 +634,10 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	if err != nil {
 		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
+	}
+	if m.Tiebreaker {
+		_, err := fmt.Fprintln(m.global.Stdout, "chasqui is ready as a tiebreaker. Clients use the other machines")
+		return err
 	}
 	next, where := "", " on one of the first three hosts"
 	if m.founds && m.beganAlone {

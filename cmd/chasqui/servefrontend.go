@@ -40,6 +40,9 @@ func (m *allRoles) commandsReach() string {
 
 // clientsReach returns the address of this host for clients.
 func (m *allRoles) clientsReach() string {
+	if m.Tiebreaker {
+		return m.frontendElsewhere()
+	}
 	given, port, _ := net.SplitHostPort(m.Listen)
 	return net.JoinHostPort(cmp.Or(given, m.name), port)
 }

@@ -76,6 +76,12 @@ func (c *Cluster) Metadata() []string {
 	return c.metadata
 }
 
+// IsTiebreaker reports whether a host is a machine of "chasqui serve --tiebreaker".
+func (c *Cluster) IsTiebreaker(id string) bool {
+	network, ok := c.Network.(*secure.Network)
+	return ok && network.IsTiebreaker(id)
+}
+
 // NewClient returns a client for the hosts, which the caller must close. While a link is broken its calls go through
 // another host, except for the direct methods.
 func (c *Cluster) NewClient(direct ...rpc.Method) *rpc.Client {

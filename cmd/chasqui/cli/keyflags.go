@@ -181,6 +181,8 @@ func anotherToken(token *secure.Token) string {
 		return ""
 	case token.Role == secure.FounderRoles:
 		invite = fmt.Sprintf("chasqui host invite %s --role metadata+all", token.ID)
+	case token.Role == secure.TiebreakerRoles:
+		invite = fmt.Sprintf("chasqui host invite %s --role tiebreaker", token.ID)
 	case token.Role == secure.AllRoles:
 		invite = fmt.Sprintf("chasqui host invite %s --role all", token.ID)
 	case token.Role == secure.ManagerRoles:

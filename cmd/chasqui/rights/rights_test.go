@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/rpc"
+	"chasqui/node/secure"
 )
 
 // TestEveryMethodSaysWhoMayCallIt looks for constants of the type rpc.Method in the product's source.
@@ -84,6 +85,7 @@ func TestRights(t *testing.T) {
 		{"operator", "metadata", unknown, false},
 		{"same", "same", 20, false},
 		{"all", "frontend", 128, false},
+		{secure.TiebreakerRoles, secure.FounderRoles, 128, false},
 		{"frontend", "backend+frontend+balancer", 128, false},
 		{"backend+frontend+balancer", "metadata+backend+frontend+balancer+operator", 128, true},
 		{"backend+frontend+balancer", "metadata+backend+frontend+balancer+operator", 112, false},

@@ -84,6 +84,11 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 		return nil, err
 	}
 	c.askHosts(host, client, r)
+	for i := range r.Hosts {
+		if cluster.IsTiebreaker(r.Hosts[i].ID) {
+			r.Hosts[i].Role = localcluster.Tiebreaker
+		}
+	}
 	if r.Level > 0 && !c.Watch && !c.hostsOnly { // these queries are too expensive to repeat each second
 		questions := []func(){func() { c.askQueues(host, client, service, r) }, func() { c.askSettings(host, service, r) }}
 		host.Tasks.Each("ask-cluster", len(questions), func(i int) { questions[i]() })

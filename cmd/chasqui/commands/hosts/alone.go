@@ -40,12 +40,14 @@ func (c *inviteCommand) completeNewcomer(first *catalog.HostKey, keys *metadata.
 	}
 	joined := 0
 	for _, k := range keys.Keys {
-		if k.Role == secure.FounderRoles && k.Fingerprint != "" {
+		if (k.Role == secure.FounderRoles || k.Role == secure.TiebreakerRoles) && k.Fingerprint != "" {
 			joined++
 		}
 	}
 	if joined < Founders {
-		c.Role = secure.FounderRoles
+		if c.Role != secure.TiebreakerRoles {
+			c.Role = secure.FounderRoles
+		}
 		c.note = fmt.Sprintf("The cluster grows when two new machines run. Start each with its token, and with --hosts "+
 			"%s,SECOND,THIRD. Both must reach %s\n", name, first.Address)
 	}

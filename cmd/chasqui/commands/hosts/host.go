@@ -37,7 +37,7 @@ type inviteCommand struct {
 	Role                string        `arg:"" optional:"" help:"metadata, backend, manager, frontend, tls, balancer or operator."`
 	Address             string        `arg:"" optional:"" help:"Address at which other hosts reach it for RPC. Operators have none." default:"-"`
 	Found               bool          `help:"Make the token with which the first three hosts found a cluster (chasqui serve). Nothing needs to run yet."`
-	Roles               string        `name:"role" help:"all: invite a host of chasqui serve. Its id is its name in the network, and it gets the roles of a lost host with this name. metadata+all: it also becomes a metadata host." enum:"all,metadata+all," default:"" placeholder:"all"`
+	Roles               string        `name:"role" help:"all: invite a host of chasqui serve. Its id is its name in the network, and it gets the roles of a lost host with this name. metadata+all: it also becomes a metadata host. tiebreaker: it runs with --tiebreaker." enum:"all,metadata+all,tiebreaker," default:"" placeholder:"all"`
 	Valid               time.Duration `help:"How long the token is valid, up to 24h." default:"1h"`
 	access.AdminCommand `embed:""`
 
@@ -144,7 +144,7 @@ func (c *inviteCommand) complete(ctx context.Context, admin *access.Admin) error
 		return err
 	}
 	replaces := status.IsMetadataHost(c.ID)
-	if (c.Role == localcluster.Metadata || c.Roles == metadataToo) && !replaces {
+	if (c.Role == localcluster.Metadata || c.Roles == metadataToo || c.Roles == localcluster.Tiebreaker) && !replaces {
 		if err := metadataHostJoins(status); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (c *inviteCommand) rolesOfMachine(status *metadata.Status, keys *metadata.H
 	for _, cell := range status.Cells {
 		manages := slices.ContainsFunc(cell.Managers, func(m replicas.Member) bool { return m.Address == c.Address })
 		switch {
-		case manages && c.Roles == metadataToo:
+		case manages && c.Roles != localcluster.AllRoles:
 			return "", fmt.Errorf("%s manages %s, so it cannot be a metadata host: invite it with --role all", c.ID, cell.ID)
 		case manages:
 			return secure.ManagerRoles, nil
@@ -186,6 +186,8 @@ func (c *inviteCommand) rolesOfMachine(status *metadata.Status, keys *metadata.H
 	wasMetadata := lastRole(keys.Former, c.ID) == secure.FounderRoles && isRegistered(status, c.ID) &&
 		metadataHostJoins(status) == nil
 	switch {
+	case c.isTiebreaker(status, keys):
+		return secure.TiebreakerRoles, tiebreakerJoins(c.ID, status, keys)
 	case c.Roles == metadataToo || status.IsMetadataHost(c.ID) || wasMetadata:
 		return secure.FounderRoles, nil
 	case slices.ContainsFunc(keys.Keys, func(k *catalog.HostKey) bool {
@@ -337,10 +339,12 @@ func (c *revokeCommand) revoke(ctx context.Context, g *cli.Global, admin *access
 	if _, err := fmt.Fprintf(g.Stdout, "revoked %s%s\n", c.ID, c.Key); err != nil {
 		return err
 	}
-	if lastRole(slices.Concat(keys.Former, keys.Keys), c.ID) != secure.FounderRoles {
+	roles := map[string]string{secure.FounderRoles: metadataToo, secure.TiebreakerRoles: localcluster.Tiebreaker}
+	role := roles[lastRole(slices.Concat(keys.Former, keys.Keys), c.ID)]
+	if role == "" {
 		return nil
 	}
 	_, err = fmt.Fprintf(g.Stderr,
-		"%s was a metadata host. To have as many as before: chasqui host invite %[1]s --role %s\n", c.ID, metadataToo)
+		"%s was a metadata host. To have as many as before: chasqui host invite %[1]s --role %s\n", c.ID, role)
 	return err
 }
