@@ -75,6 +75,9 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
+	if system.Data != "" && system.Admin == "" { // as in a context of "chasqui context add"
+		system.Admin = cmp.Or(consolesIn(g, system.Data)...)
+	}
 	if c.Keyring == "" && c.Admin == "" && system.Data != "" && system.Admin == "" {
 		return errors.New("the system on this machine has no web console: start it with --admin HOST:PORT, or name the " +
 			"address of a frontend that was")
@@ -103,17 +106,21 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 // answerTime is how long a frontend of this machine may take to answer.
 const answerTime = time.Second
 
-// answering returns the address of the console of a frontend that answers: the usual one, or another of the system.
-func answering(g *cli.Global, host node.Host, data, usual string) string {
-	addresses := []string{usual}
+// consolesIn returns the addresses of the consoles of the system in a data folder.
+func consolesIn(g *cli.Global, data string) (addresses []string) {
 	if disk, err := cli.ReadFolder(g, data); err == nil {
 		if file, err := localcluster.Load(disk); err == nil { // a system of another kind has one frontend
-			for _, p := range file.Of(localcluster.Frontend) {
+			for _, p := range append(file.Of(localcluster.Frontend), file.Of(everyRole)...) {
 				addresses = append(addresses, p.Admin)
 			}
 		}
 	}
-	for _, address := range addresses {
+	return addresses
+}
+
+// answering returns the address of the console of a frontend that answers: the usual one, or another of the system.
+func answering(g *cli.Global, host node.Host, data, usual string) string {
+	for _, address := range append([]string{usual}, consolesIn(g, data)...) {
 		if answers(host, address) {
 			return address
 		}

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -28,16 +29,21 @@ func commandsBelow(t *testing.T, page, text string) (commands []string) {
 
 func TestTheFirstCommandsAfterAnInstallationWork(t *testing.T) {
 	commands := commandsBelow(t, "install.md", "make the first access key")
+	policies, err := filepath.Abs("../../deploy/debian")
+	require.NoError(t, err)
 	runDrill(t, "", func(d *drill) {
 		token := d.run("host invite --found")
 		for _, name := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"} {
-			d.start(name, fmt.Sprintf("serve --self %s --data %[1]s --contexts contexts-%[1]s --slots 1 "+
+			d.start(name, fmt.Sprintf("serve --self %s --data %[1]s --contexts contexts-%[1]s --slots 1 --admin %[1]s:9325 "+
 				"--hosts 127.0.0.2,127.0.0.3,127.0.0.4 --join %s"+smallJournal, name, token))
 		}
 		d.awaitCommand("status --data 127.0.0.2")
 		for _, command := range commands {
-			d.run(strings.NewReplacer("a.example", "127.0.0.2", "/var/lib/chasqui", "127.0.0.2", `"`, "'").Replace(command))
+			d.run(strings.NewReplacer("127.0.0.1", "127.0.0.2", "/var/lib/chasqui", "127.0.0.2", "~/", "",
+				"/usr/share/chasqui", policies, `"`, "'").Replace(command))
 		}
+		require.NoError(d, os.Remove("127.0.0.2/root-key"))
+		require.Contains(d, d.run("console"), "http://127.0.0.2:9325/")
 		require.Contains(d, d.run("msg receive hello"), "hello, world")
 	})
 }

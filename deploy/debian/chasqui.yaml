@@ -3,14 +3,25 @@
 #
 #     chasqui config check /etc/chasqui/chasqui.yaml
 #     systemctl restart chasqui@serve
+#
+# The settings of backups are in backup.env.
 
-# A whole host, one of three: systemctl enable --now chasqui@serve
+# A whole host: systemctl enable --now chasqui@serve
 serve:
   data: /var/lib/chasqui
-  # The first three machines, the same on all of them.
+  # The web console, health checks and metrics.
+  admin: 127.0.0.1:9325
+
+  # Either one machine, which can grow to three later:
+  #alone: true
+
+  # Or the first three machines, the same on all of them.
   #hosts: [a.example, b.example, c.example]
   # What "chasqui host invite --found" prints, the same on all of them. It can be removed when the cluster is ready.
   #join: TOKEN
+
+  # To restore a backup: the keyring of the lost cluster, before the first start.
+  #keyring: /etc/chasqui/old-keyring
 
 # A single role: systemctl enable --now chasqui@backend
 #backend:

@@ -213,6 +213,15 @@ func TestWrongValuesAreRefused(t *testing.T) {
 		{values{}, "chasqui host invite --found"},
 		{values{"token": "T", "replcias": 3}, "replcias"},
 		{values{"token": "T", "replicas": 2}, "replicas"},
+		{values{"token": "T", "replicas": 1}, "cannot shrink"},
+		{values{"replicas": 1, "invitations": values{"shop-1": "I"}}, "cannot shrink"},
+		{values{"invitations": values{"shop-1": "I"}}, "chasqui host invite shop-2.shop-hosts --role all"},
+		{values{"replicas": 1, "backup": values{"to": "/backups"}}, "together with backup.claim"},
+		{values{"replicas": 1, "backup": values{"to": "s3://bucket/"}}, "s3://BUCKET/PREFIX"},
+		{values{"replicas": 1, "backup": values{"to": "/data/b", "claim": "c"}}, "give /backups"},
+		{values{"replicas": 1, "backup": values{"keep": 3}}, "need backup.to"},
+		{values{"replicas": 1, "backup": values{"to": "s3://b/p", "keep": 0}}, "keep"},
+		{values{"replicas": 1, "backup": values{"to": "s3://b/p", "every": "daily"}}, "every"},
 		{values{"token": "T", "replicas": 4}, "chasqui host invite shop-3.shop-hosts --role all"},
 	} {
 		_, err := render(t, c.given)
@@ -234,4 +243,22 @@ func TestComposeKnowsAllThatTheFilesSay(t *testing.T) {
 	require.NoError(t, load("dev.yaml", 1))
 	require.NoError(t, load("compose.yaml", 3, "CHASQUI_JOIN=T"))
 	require.ErrorContains(t, load("compose.yaml", 3), "make a token first")
+}
+
+func TestAllContainersOfComposeGetTheSettingsOfBackups(t *testing.T) {
+	for _, file := range []string{"compose.yaml", "compose-alone.yaml"} {
+		for folder, source := range map[string]string{"": "backups", "/mnt/b": "/mnt/b"} {
+			options, err := cli.NewProjectOptions([]string{"../container/" + file},
+				cli.WithEnv([]string{"CHASQUI_JOIN=T", "CHASQUI_BACKUP_TO=/backups", "BACKUP_FOLDER=" + folder}))
+			require.NoError(t, err)
+			project, err := options.LoadProject(t.Context())
+			require.NoError(t, err)
+			require.NotEmpty(t, project.Services)
+			for _, service := range project.Services {
+				require.Equal(t, "/backups", *service.Environment["CHASQUI_BACKUP_TO"])
+				require.Nil(t, service.Environment["CHASQUI_BACKUP_KEEP"])
+				require.Equal(t, source+":/backups", service.Volumes[1].Source+":"+service.Volumes[1].Target)
+			}
+		}
+	}
 }

@@ -47,6 +47,7 @@ func newPods(t *testing.T, r *release, image string) (pods []*pod) {
 	t.Cleanup(func() { command(t, "buildah", "--storage-driver", "vfs", "rm", container) })
 	content := command(t, "buildah", "--storage-driver", "vfs", "mount", container)
 	command(t, "ip", "link", "add", "pods", "type", "bridge")
+	t.Cleanup(func() { command(t, "ip", "link", "delete", "pods") })
 	command(t, "ip", "address", "add", "10.244.0.1/24", "dev", "pods")
 	command(t, "ip", "link", "set", "pods", "up")
 	names := "127.0.0.1 localhost\n"
@@ -59,23 +60,40 @@ func newPods(t *testing.T, r *release, image string) (pods []*pod) {
 	}
 	for _, p := range pods {
 		p.write("/etc/hosts", names)
-		for _, mount := range p.spec.VolumeMounts {
-			if mount.Name == "settings" {
-				p.write(mount.MountPath, r.settings.StringData[p.expand(mount.SubPathExpr)])
-			}
-		}
+		p.configure(r)
 		require.NoError(t, os.Mkdir(filepath.Join(p.root, "proc"), 0o755))
 		command(t, "mount", "--bind", "/proc", filepath.Join(p.root, "proc"))
 		t.Cleanup(func() { command(t, "umount", filepath.Join(p.root, "proc")) })
 		command(t, "ip", "netns", "add", p.name)
 		t.Cleanup(func() { command(t, "ip", "netns", "delete", p.name) })
 		command(t, "ip", "link", "add", p.name, "master", "pods", "type", "veth", "peer", "name", "eth0", "netns", p.name)
+		t.Cleanup(func() { command(t, "ip", "link", "delete", p.name) })
 		command(t, "ip", "link", "set", p.name, "up")
 		command(t, "ip", "-n", p.name, "address", "add", p.address+"/24", "dev", "eth0")
 		command(t, "ip", "-n", p.name, "link", "set", "eth0", "up")
 		command(t, "ip", "-n", p.name, "link", "set", "lo", "up")
 	}
+	t.Cleanup(func() {
+		for _, p := range pods {
+			if t.Failed() {
+				log, _ := os.ReadFile(filepath.Join(p.root, "log"))
+				t.Logf("%s:\n%s", p.name, log)
+			}
+			if p.process != nil && p.process.ProcessState == nil {
+				p.stop()
+			}
+		}
+	})
 	return pods
+}
+
+// configure gives the pod its settings from a release.
+func (p *pod) configure(r *release) {
+	for _, mount := range p.spec.VolumeMounts {
+		if mount.Name == "settings" {
+			p.write(mount.MountPath, r.settings.StringData[p.expand(mount.SubPathExpr)])
+		}
+	}
 }
 
 func (p *pod) write(name, content string) {
@@ -165,17 +183,6 @@ func TestPodsFormACluster(t *testing.T) {
 	r, err := render(t, values{"token": token, "maxMemory": 256})
 	require.NoError(t, err)
 	pods := newPods(t, r, image)
-	t.Cleanup(func() {
-		for _, p := range pods {
-			if t.Failed() {
-				log, _ := os.ReadFile(filepath.Join(p.root, "log"))
-				t.Logf("%s:\n%s", p.name, log)
-			}
-			if p.process != nil && p.process.ProcessState == nil {
-				p.stop()
-			}
-		}
-	})
 
 	first := pods[0]
 	first.start()
@@ -214,4 +221,63 @@ func TestPodsFormACluster(t *testing.T) {
 		received = append(received, "without"+body)
 	}
 	require.ElementsMatch(t, sent, received)
+}
+
+// TestOnePodGrowsToThree follows docs/install.md, and needs the same as TestPodsFormACluster.
+func TestOnePodGrowsToThree(t *testing.T) {
+	image := os.Getenv("CHASQUI_IMAGE")
+	if image == "" {
+		t.Skip("CHASQUI_IMAGE names no image")
+	}
+	with := func(replicas int, invitations values) *release {
+		r, err := render(t, values{"replicas": replicas, "maxMemory": 256, "invitations": invitations,
+			"backup": values{"to": "/backups", "claim": "c", "every": "5s"}})
+		require.NoError(t, err)
+		return r
+	}
+	says := func(p *pod, text string, args ...string) func() bool {
+		return func() bool {
+			out, err := p.run(args...).Output()
+			return err == nil && strings.Contains(string(out), text)
+		}
+	}
+	invitations := values{"shop-1": "later", "shop-2": "later"}
+	pods := newPods(t, with(3, invitations), image)
+	first := pods[0]
+	first.configure(with(1, values{}))
+	first.start()
+	first.waitReady()
+	first.must("key", "create", "--root")
+	require.Eventually(t, says(first, "orders", "queue", "create", "orders"), patience, time.Second)
+	first.must("msg", "send", "orders", "while alone")
+	require.Eventually(t, says(first, "1 message", "restore", "/backups", "--check"), patience, time.Second)
+
+	invite := func(at, p *pod) {
+		token, err := at.run("host", "invite", p.name+".shop-hosts", "--role", "all").Output()
+		require.NoError(t, err)
+		invitations[p.name] = strings.TrimSpace(string(token))
+		p.configure(with(3, invitations))
+		p.start()
+	}
+	invite(first, pods[1])
+	invite(first, pods[2])
+	const grown = "survives the loss of any one machine"
+	for began := time.Now(); !says(first, grown, "status")(); time.Sleep(200 * time.Millisecond) {
+		status, why := first.probe(first.spec.ReadinessProbe)
+		require.Equal(t, http.StatusOK, status, "clients have no other pod: %s", why)
+		require.Less(t, time.Since(began), patience)
+	}
+	first.stop()
+	first.configure(with(3, invitations))
+	first.start()
+	for _, p := range pods {
+		p.waitReady()
+	}
+
+	first.stop()
+	command(t, "find", filepath.Join(first.root, "data"), "-mindepth", "1", "!", "-name", "root-key", "-delete")
+	require.Eventually(t, says(pods[1], "", "host", "revoke", "shop-0.shop-hosts"), patience, time.Second)
+	invite(pods[1], first)
+	first.waitReady()
+	require.Eventually(t, says(first, "while alone", "msg", "receive", "orders"), patience, time.Second)
 }

@@ -1,4 +1,5 @@
 # What "chasqui host invite --found" prints. The first three pods found the cluster with it; later it is worth nothing.
+# An installation that begins with one pod never has a token.
 token: ""
 
 # Without a tag, the image has the version of this chart, also after an upgrade.
@@ -7,10 +8,10 @@ image: chasqui
 # Let "helm upgrade" accept an image whose tag is another version than that of this chart.
 otherVersion: false
 
-# Pods, each with all roles. The first three found the cluster. More of them need an invitation each.
+# Pods, each with all roles: 1, or 3 and more. Pods that come after the installation need an invitation each.
 replicas: 3
 
-# Tokens of single pods: those after the third, and those whose disk was lost. "chasqui host invite" makes them.
+# Tokens of single pods: those that are added, and those whose disk was lost. "chasqui host invite" makes them.
 # invitations: {chasqui-3: TOKEN}
 invitations: {}
 
@@ -21,6 +22,15 @@ storage:
   size: 20Gi
   # The standard class of the cluster if empty.
   class: ""
+
+# Scheduled backups. They cannot be restored without a copy of the keyring.
+backup:
+  # s3://BUCKET/PREFIX, or /backups with a claim. No backups are made if empty.
+  to: ""
+  # every: 1d
+  # keep: 7
+  # PersistentVolumeClaim that the pods have at /backups. With several pods it must be ReadWriteMany.
+  claim: ""
 
 # More settings of "chasqui serve", as in its configuration file, such as {no-delete-queue: true}.
 settings: {}

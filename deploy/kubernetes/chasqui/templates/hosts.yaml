@@ -47,9 +47,13 @@ spec:
           args:
             - serve
             - --config=/etc/chasqui/chasqui.yaml
+            {{- /* Without a token this is in settings.yaml, so that the growth does not restart the only pod. */}}
+            {{- if .Values.token }}
             - --hosts={{ range $i := until 3 }}{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-hosts{{ end }}
+            {{- end }}
             - --self=$(POD).{{ .Release.Name }}-hosts
             - --admin=:9325
+            {{- include "chasqui.backupArgs" . }}
             {{- if .Values.certificate }}
             - --certificate=/etc/chasqui/certificate/tls.crt
             - --certificate-key=/etc/chasqui/certificate/tls.key
@@ -108,6 +112,9 @@ spec:
             {{- if .Values.files }}
             - {name: files, mountPath: /etc/chasqui/files, readOnly: true}
             {{- end }}
+            {{- if (.Values.backup).claim }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
       volumes:
         - name: settings
           secret: {secretName: {{ .Release.Name }}, defaultMode: 0440}
@@ -122,6 +129,10 @@ spec:
         {{- with .Values.files }}
         - name: files
           secret: {secretName: {{ . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.backup).claim }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}

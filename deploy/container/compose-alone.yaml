@@ -1,0 +1,35 @@
+# One host with access keys and encryption, and one copy of its data. Save this file as compose.yaml:
+#
+#     docker compose up --wait
+#     docker compose exec chasqui chasqui key create --root
+#
+# No backup can be restored without the keyring, so keep a copy on another machine:
+#
+#     docker compose exec -T chasqui chasqui keyring export /data/keyring - --passphrase - < passphrase.txt > keyring-copy
+name: chasqui
+services:
+  chasqui:
+    image: chasqui
+    hostname: chasqui
+    command: serve --alone --admin :9325
+    environment:
+      # Backups: set these variables in the file .env. The place is s3://BUCKET/PREFIX or /backups.
+      CHASQUI_BACKUP_TO:
+      CHASQUI_BACKUP_EVERY:
+      CHASQUI_BACKUP_KEEP:
+      AWS_REGION:
+      AWS_ACCESS_KEY_ID: ${BACKUP_ACCESS_KEY_ID:-}
+      AWS_SECRET_ACCESS_KEY: ${BACKUP_SECRET_ACCESS_KEY:-}
+      AWS_ENDPOINT_URL_S3:
+    # BACKUP_FOLDER names a folder on another disk, which user 65532 may write.
+    volumes: ["data:/data", "${BACKUP_FOLDER:-backups}:/backups"]
+    ports: ["127.0.0.1:9324:9324", "127.0.0.1:9325:9325"]
+    restart: unless-stopped
+    healthcheck:
+      test: [CMD, chasqui, status]
+      interval: 10s
+      start_period: 60s
+      start_interval: 1s
+volumes:
+  data:
+  backups:
