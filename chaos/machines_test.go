@@ -31,9 +31,14 @@ type machines struct {
 
 func startMachines(t *testing.T, folder string) *machines {
 	t.Helper()
-	started, err := procs.StartMachines(procs.MachinesOptions{
-		Binary: binary, Dir: folder, Logs: t.TempDir(),
-		Flags: []string{"--slots=2", "--auth=off", "--segment-bytes=4194304"},
+	return makeMachines(t, procs.StartMachines, folder, "--slots=2", "--auth=off")
+}
+
+func makeMachines(t *testing.T, build func(procs.MachinesOptions) (*procs.Machines, error), folder string,
+	flags ...string) *machines {
+	t.Helper()
+	started, err := build(procs.MachinesOptions{
+		Binary: binary, Dir: folder, Logs: t.TempDir(), Flags: append(flags, "--segment-bytes=4194304"),
 	})
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		t.Skipf("this machine has only one loopback address: %v", err)
@@ -43,7 +48,7 @@ func startMachines(t *testing.T, folder string) *machines {
 		started.Stop()
 		assert.NoError(t, started.Panics())
 		for _, name := range started.Names {
-			if t.Failed() {
+			if t.Failed() && started.Process(name) != nil {
 				t.Logf("%s:\n%s", name, started.Process(name).Words())
 			}
 		}

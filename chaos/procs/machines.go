@@ -42,13 +42,22 @@ const readyTimeout = 2 * time.Minute
 // StartMachines founds a cluster, and returns when all machines are ready. The error wraps syscall.EADDRNOTAVAIL if
 // this computer has only one loopback address.
 func StartMachines(o MachinesOptions) (*Machines, error) {
-	m := &Machines{Names: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, options: o, running: map[string]*Process{}}
-	if err := m.findPorts(); err != nil {
-		return nil, fmt.Errorf("find free ports: %w", err)
+	m, err := PlanMachines(o)
+	if err != nil {
+		return nil, err
 	}
 	if err := m.found(); err != nil {
 		m.Stop()
 		return nil, err
+	}
+	return m, nil
+}
+
+// PlanMachines is StartMachines without the start.
+func PlanMachines(o MachinesOptions) (*Machines, error) {
+	m := &Machines{Names: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, options: o, running: map[string]*Process{}}
+	if err := m.findPorts(); err != nil {
+		return nil, fmt.Errorf("find free ports: %w", err)
 	}
 	return m, nil
 }
@@ -123,8 +132,11 @@ func (m *Machines) Internal() []string { return []string{net.JoinHostPort(m.Name
 
 // Start starts a machine, with further flags.
 func (m *Machines) Start(name string, flags ...string) error {
+	if !slices.Contains(flags, "--alone") {
+		flags = append([]string{"--hosts", strings.Join(m.Names, ",")}, flags...)
+	}
 	arguments := slices.Concat([]string{
-		"serve", "--data", m.Data(name), "--self", name, "--hosts", strings.Join(m.Names, ","),
+		"serve", "--data", m.Data(name), "--self", name,
 		"--listen", net.JoinHostPort(name, m.clients), "--cluster", net.JoinHostPort(name, m.cluster),
 		"--admin", net.JoinHostPort(name, m.admin),
 	}, m.options.Flags, flags)
