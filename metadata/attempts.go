@@ -28,6 +28,9 @@ func roundRobin(hosts Hosts, first uint64) func(int) string {
 	next.Store(first)
 	return func(int) string {
 		addresses := hosts()
+		if len(addresses) == 0 { // a metadata host asks the others, and the last one was removed meanwhile
+			return ""
+		}
 		return addresses[(next.Add(1)-1)%uint64(len(addresses))]
 	}
 }
@@ -35,7 +38,7 @@ func roundRobin(hosts Hosts, first uint64) func(int) string {
 // callAny tries the hosts in turn until one responds. It begins with a random host: with a shared position, a periodic
 // request could hit the same unresponsive host every time.
 func (c *Client) callAny(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
-	group := c.newGroup(roundRobin(c.hosts, c.host.Random.Uint64()%uint64(len(c.hosts()))))
+	group := c.newGroup(roundRobin(c.hosts, c.host.Random.Uint64()%uint64(max(1, len(c.hosts())))))
 	return c.callGroup(ctx, group, method, body, changes(method))
 }
 

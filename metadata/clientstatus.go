@@ -52,6 +52,9 @@ func (c *Client) ownStatus(ctx context.Context) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	addresses := c.hosts()
+	if len(addresses) == 0 {
+		return nil, fmt.Errorf("get status: %w: no metadata host is known", ErrUnavailable)
+	}
 	answers := make([]*Status, len(addresses))
 	failures := make([]error, len(addresses))
 	c.host.Tasks.Each("metadata status", len(addresses), func(i int) {

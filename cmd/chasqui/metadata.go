@@ -185,12 +185,12 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 	p.atStop(service.Close)
 	if cfg.Network != nil {
 		p.follow(func(ctx context.Context, after uint64) (*secure.Known, error) {
-			known, others := service.Known(after), c.others(p)
-			if known != nil || service.KnowsLeader() || len(others()) == 0 {
+			known, others := service.Known(after), c.others(p)()
+			if known != nil || service.KnowsLeader() || len(others) == 0 {
 				return known, nil
 			}
 			// This host may have been away while others were replaced. It cannot follow a leader whose key it does not know.
-			return metadata.NewClient(p.host, p.client, others).Known(ctx, after)
+			return metadata.NewClient(p.host, p.client, metadata.At(others...)).Known(ctx, after)
 		})
 	}
 	p.shows(service.Metrics)
