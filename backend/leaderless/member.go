@@ -278,7 +278,8 @@ func (m *Member) look(now time.Time) (changed bool) {
 	m.roster.booted = m.boot != 0
 	lagged := !m.roster.status[m.Self].caughtUp
 	changed = m.roster.tick(now)
-	if lagged && m.roster.status[m.Self].caughtUp {
+	copied := m.goal.seen == nil && m.roster.isNewcomer() && m.roster.ready(now) // its status stays as it is
+	if copied || lagged && m.roster.status[m.Self].caughtUp {
 		m.goal.seen = maps.Clone(m.roster.rows[m.Self].seen)
 	}
 	m.goal.reached = m.goal.reached || m.goal.seen != nil && m.disk.stored.has(m.goal.seen)

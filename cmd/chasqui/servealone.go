@@ -213,7 +213,7 @@ func (m *allRoles) watchGrowth(ctx context.Context) {
 			return
 		}
 	}
-	p.host.Problems.Set(health.AloneOutdated, "", "the cluster has grown, and this machine still has --alone. "+
+	p.host.Problems.Set(health.AloneOutdated, m.id, "the cluster has grown, and this machine still has --alone. "+
 		"After the loss of its disk it would found a second, empty cluster")
 }
 

@@ -97,6 +97,7 @@ func aloneOutdated(d *drill) {
 	d.newcomer(machineC)
 	d.appears()
 	require.Contains(d, d.run("status"), survivesOne)
+	require.Contains(d, d.run("status"), "alone-outdated: "+machineA)
 	d.says("replace --alone by the --hosts")
 	d.machine(machineA, "")
 	d.ends()
@@ -154,6 +155,8 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		require.NotContains(d, d.run("host ls"), formerName+":")
 		d.newcomer(machineB)
 		d.newcomer(machineC)
+		d.awaitStatus("must keep up")
+		d.restart(machineB, "")
 		d.awaitStatus(survivesOne)
 
 		d.stop(machineA)

@@ -291,7 +291,7 @@ var kinds = map[Code]kind{
 	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
 		remedy: "Add hosts, so that no data center and no host has half of the copies. That needs three of each: see " +
 			"docs/data-centers.md. Until then, keep backups at another place."},
-	AloneOutdated: {severity: Notice, category: CategorySetting,
+	AloneOutdated: {severity: Notice, category: CategorySetting, ofSubject: true,
 		remedy: "In the settings of this machine, replace --alone by the --hosts of the other two. Then restart it."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
