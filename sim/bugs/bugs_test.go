@@ -27,6 +27,7 @@ const moduleDir = "../.."
 
 // otherRules are the rules that are not of package linearizability.
 var otherRules = []string{
+	"growth-ends",
 	"founded-together", "metadata-replaced", "one-leader-per-term", "equal-state", "journal-verifies", "drains",
 	"sends-again", "unexpected-exit", "impossible-answer", "metrics-true", "applied-alike", "calm-log", "no-storm",
 	"schedule-once", "one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", "miscounted", "consumers-true",

@@ -121,6 +121,7 @@ var ruleWords = map[string]string{
 	"schedule-once": "A schedule must send one message for each time, and go on whatever happens to hosts.",
 	"no-storm":      "Hosts must not answer faults with a storm of attempts.",
 
+	"growth-ends":       "A single machine must grow to three, or go on alone if the new machines are lost early.",
 	"metadata-replaced": "Lost metadata hosts must be replaced in time, and the other hosts must find the new hosts.",
 	"founded-together":  "A host must not take part in the catalog before all founders have confirmed their keys.",
 	"stolen-key":        "The key of a host must not authorize actions that are reserved for operators.",

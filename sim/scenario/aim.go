@@ -53,7 +53,7 @@ var operationRows = []struct {
 }{
 	{name: Election},
 	{name: Handover, faults: []FaultKind{Stop, Exchange, HostDrained, HostRemoved}},
-	{name: Replacement, faults: []FaultKind{HostAdded, HostRemoved, Wipe, OldDisk}},
+	{name: Replacement, faults: []FaultKind{HostAdded, HostRemoved, Wipe, OldDisk, Growth}},
 	{name: Transfer, features: []string{"dead-letters", "redrive-command", "subscription-redrive"}},
 	{name: Backup, features: []string{"backups"}},
 	{name: Migration, features: []string{"migrations"}, faults: []FaultKind{CellRemoved}},

@@ -45,6 +45,9 @@ const (
 // and one metadata host are damaged, and then only those may stay broken. Or two of a role are damaged so that a repair
 // loses nothing (folders.go). The number of the seed says whether the scenario is small: see SmallSeeds.
 func Draw(seed uint64) *Scenario {
+	if beginsAlone(seed) {
+		return drawAlone(seed)
+	}
 	if IsSmall(seed) {
 		return drawSmall(seed)
 	}

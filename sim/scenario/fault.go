@@ -138,6 +138,7 @@ const (
 	HostDrained FaultKind = "host-drained"
 	HostRemoved FaultKind = "host-removed"
 	CellRemoved FaultKind = "cell-removed"
+	Growth      FaultKind = "growth"
 	SlotsAdded  FaultKind = "slots-added"
 
 	NoNewConnections FaultKind = "no-new-connections"

@@ -191,6 +191,12 @@ var faultRows = []faultRow{
 	{kind: SlotsAdded, traits: everywhere | movesHosts, about: "an operator gives each cell Arg more slots",
 		story: FaultStory{"An operator adds slots.", "Hosts form new groups, and queues go there.", ""}},
 
+	{kind: Growth, traits: everywhere | movesHosts,
+		about: "two machines join a single machine; with an Arg, the second is lost Arg milliseconds after its start, " +
+			"then the first, and an operator removes both",
+		story: FaultStory{"An operator lets two machines join the only one.", "They vote when both have copied everything.",
+			""}},
+
 	{kind: MetadataReplaced, traits: movesHosts | losesDisks,
 		about: "metadata hosts are lost one after the other, with their names, and an operator lets others take their " +
 			"places; with an Arg, the first of these dies after Arg milliseconds",

@@ -55,6 +55,9 @@ var withoutSteadyWork = []string{
 // manyRuns lets most messages of a long queue wait on the disks.
 var manyRuns = Topology{SnapshotEntries: 100, OpenMessages: 16}
 
+// oneMachine can grow to three.
+var oneMachine = Topology{Together: true, Metadata: 1, SpareMetadata: newcomers, SnapshotEntries: 100, OpenMessages: 16}
+
 // besidesFaults has what is special about scenarios besides their faults.
 var besidesFaults = map[string]Scenario{
 	"a-year": {Sleeps: 5, Topology: Topology{SnapshotEntries: 40, Consoles: 1}},
@@ -99,6 +102,8 @@ var besidesFaults = map[string]Scenario{
 	},
 	"five-machines":     fiveMachines(),
 	"full-follower":     backlogBeside(Fault{Kind: FullDisk, On: []string{"serve-1"}, Arg: RoomLeast}),
+	"growth":            {Topology: oneMachine, Workload: threeKinds(false)},
+	"growth-abandoned":  {Topology: oneMachine},
 	"hung-reads":        backlogBeside(Fault{Kind: HungReads, On: []string{"serve-1"}}),
 	"host-added":        {Topology: Topology{Spares: 1}},
 	"host-dies":         {Workload: threeKinds(false)},

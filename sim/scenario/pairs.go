@@ -101,6 +101,9 @@ func whyApart(a, b string) string {
 		if f.newOnly && (a == "release" && b == f.name || b == "release" && a == f.name) {
 			return "releases lack it"
 		}
+		if a == f.name && b == string(Growth) && !slices.Contains(aloneFeatures, a) {
+			return "it is drawn for clusters that begin with three machines"
+		}
 	}
 	return ""
 }

@@ -150,7 +150,7 @@ func (s *Scenario) removeServe() {
 func (s *Scenario) removeHostKeys() {
 	if !s.Topology.Together {
 		s.Topology.Secured, s.Topology.SpareMetadata = false, 0
-		s.dropFaults(MetadataReplaced)
+		s.dropFaults(MetadataReplaced, Growth)
 	}
 }
 

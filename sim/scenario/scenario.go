@@ -189,6 +189,9 @@ func (s *Scenario) validateFields() error {
 	if s.Workload.Network.NeedsKey() && !s.Topology.Protected {
 		return errors.New("scenario: a node of the network has a key, and that needs topology.protected")
 	}
+	if slices.Contains(s.Kinds(), Growth) && !s.canGrow() {
+		return errors.New("scenario: the fault growth needs one machine, and a topology.spare_metadata of 2")
+	}
 	if err := s.validateFeatures(); err != nil {
 		return err
 	}

@@ -201,6 +201,9 @@ func (t *Topology) Hosts() []Host {
 		for i := range group.count {
 			name := fmt.Sprintf("%s-%d", group.role, group.from+i+1)
 			zone := t.zoneOf(name, i%t.Zones)
+			if t.Alone() { // the newcomers go to other zones than the first machine
+				zone = t.zoneOf(name, (group.from+i)%t.Zones)
+			}
 			all = append(all, Host{
 				Role: group.role, Name: name, Zone: zone, Cell: group.cell,
 				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1), Spare: i >= group.count-group.spares, Later: group.later,

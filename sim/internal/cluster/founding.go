@@ -44,6 +44,9 @@ func (c *Cluster) serveLine(m *Member) []string {
 		"--listen=:" + port, "--admin=" + m.Spec.Admin(), fmt.Sprintf("--slots=%d", t.Slots),
 		fmt.Sprintf("--zone=zone-%d", m.Spec.Zone+1), "--apply-log", "--replace-after=" + ReplaceAfter.String(),
 	}
+	if t.Alone() && m.Index == 0 {
+		args[2], args[3] = "--alone", "--self="+m.Spec.Name
+	}
 	if cell := m.Spec.Cell; cell > 0 {
 		args = append(args, "--cell="+scenario.CellName(cell)+"="+strings.Join(firstMachines(t, cell), ","))
 	}
@@ -60,10 +63,10 @@ func (c *Cluster) serveLine(m *Member) []string {
 	return slices.Concat(args, catalogArgs(t), replicaArgs(t))
 }
 
-// firstMachines returns the names of the machines that found a cell.
+// firstMachines returns the names of the machines that found a cell, or of a single machine and its newcomers.
 func firstMachines(t *scenario.Topology, cell int) (names []string) {
 	for _, p := range t.InCell(scenario.RoleServe, cell) {
-		if !p.Spare {
+		if !p.Spare || t.Alone() {
 			names = append(names, p.Name)
 		}
 	}
@@ -89,7 +92,7 @@ func (c *Cluster) observeFounding(m *Member, line string, fields map[string]stri
 		c.token = line
 	case fields["msg"] == "confirmed the keys of the founders":
 		m.confirmed = true
-	case fields["msg"] == "metadata host serves":
+	case fields["msg"] == "metadata host serves" && !c.Scenario.Topology.Alone():
 		c.Checked[ruleFounded]++
 		for _, other := range c.OfRole(scenario.RoleServe) {
 			if !other.confirmed && !other.Spec.Joins() {

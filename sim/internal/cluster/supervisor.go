@@ -85,7 +85,7 @@ const readTime = 500 * time.Millisecond
 
 // nextProgram returns what a host runs next.
 func (c *Cluster) nextProgram(m *Member) program {
-	if m.Spec.Role == scenario.RoleServe && c.token == "" {
+	if m.Spec.Role == scenario.RoleServe && c.token == "" && !c.Scenario.Topology.Alone() {
 		return inviter
 	}
 	return server

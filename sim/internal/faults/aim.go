@@ -65,7 +65,7 @@ var operationOfLine = map[string]scenario.Operation{
 
 var (
 	commandHead = regexp.MustCompile(`^([a-z-]+)/queue=(\d+)/partition=(\d+)/(?:.*?/origin=([\d.]+))?`)
-	managerStep = regexp.MustCompile(`^slot (\d+) (?:gets a replica on|moves from \S+ to) ([\w-]+)`)
+	managerStep = regexp.MustCompile(`^slot (\d+) (?:gets a replica on|gets replicas on|gives votes to|moves from \S+ to) ([\w-]+)`)
 )
 
 // readEntry looks at an entry when the first replica applies it.

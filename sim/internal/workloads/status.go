@@ -169,6 +169,9 @@ func (w *Status) CheckIdle() error {
 func (w *Status) staleFinding(findings []cluster.Finding) string {
 	for _, f := range findings {
 		felt := f.Code == "sends-fail" || f.Code == "receives-fail" || f.Severity == "notice" && f.Code != "layout-unsafe"
+		if f.Code == "alone-outdated" && slices.Contains(w.Scenario.Kinds(), scenario.Growth) {
+			continue // the first machine does keep --alone
+		}
 		ofErrand := strings.Contains(f.Subject, errandMark) || strings.Contains(f.Subject, errandAccount)
 		if felt && f.Subject != "move task" && !ofErrand && !w.provoked(f) && (w.Key == nil || !w.isOfDisabledKey(f)) {
 			return fmt.Sprintf("the status still says %s %s: %s", f.Code, f.Subject, f.Text)

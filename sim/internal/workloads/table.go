@@ -48,6 +48,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 
 		balancing,
 		&checkers.Levels{Base: b.Own()},
+		&checkers.Growth{Base: b.Own()},
 		&checkers.MetadataHosts{Base: b.Own()},
 		&checkers.Placement{Base: b.Own()},
 		&checkers.Ready{Base: b.Own()},
