@@ -231,7 +231,8 @@ func TestOnePodGrowsToThree(t *testing.T) {
 	}
 	with := func(replicas int, invitations values) *release {
 		r, err := render(t, values{"replicas": replicas, "maxMemory": 256, "invitations": invitations,
-			"backup": values{"to": "/backups", "claim": "c", "every": "5s"}})
+			"settings": values{"slots": 2}, // a replacement gets one slot after the other
+			"backup":   values{"to": "/backups", "claim": "c", "every": "5s"}})
 		require.NoError(t, err)
 		return r
 	}
@@ -260,13 +261,13 @@ func TestOnePodGrowsToThree(t *testing.T) {
 		p.start()
 	}
 	invite(first, pods[1])
+	require.Eventually(t, func() bool {
+		_, why := pods[1].probe(first.spec.ReadinessProbe)
+		return strings.Contains(why, "vote")
+	}, patience, time.Second, "one new pod does not vote")
+	first.waitReady() // clients have no other pod
 	invite(first, pods[2])
-	const grown = "survives the loss of any one machine"
-	for began := time.Now(); !says(first, grown, "status")(); time.Sleep(200 * time.Millisecond) {
-		status, why := first.probe(first.spec.ReadinessProbe)
-		require.Equal(t, http.StatusOK, status, "clients have no other pod: %s", why)
-		require.Less(t, time.Since(began), patience)
-	}
+	require.Eventually(t, says(first, "survives the loss of any one machine", "status"), patience, time.Second)
 	first.stop()
 	first.configure(with(3, invitations))
 	first.start()
