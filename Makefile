@@ -224,20 +224,20 @@ bin/.npm/node_modules/fauxqs:
 bin/peers:
 	cd chaos/peers && go build -o ../../bin/peers . && go build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
 
-# RabbitMQ is measured where Debian's package rabbitmq-server is installed. "make recovery" also takes
-# RABBITMQ, the path of another rabbitmq-server.
+# RabbitMQ is measured where Debian's package rabbitmq-server is installed, or where RABBITMQ is the path of
+# another rabbitmq-server.
+PEERS_PROGRAM = bin/peers $(if $(RABBITMQ),--rabbitmq $(RABBITMQ))
 peers: build bin/peers bin/.npm/node_modules/fauxqs ## measure this version and other message queues in turns: ROUNDS=3 ONLY="one by one"
-	$(call measure,bin/peers,3)
+	$(call measure,$(PEERS_PROGRAM),3)
 
-backlogs: build $(if $(PEERS),bin/peers,bin/bench) ## check backlogs of all shapes on three hosts: SHAPES=plain,delayed FACTORS=2,20 MEMORY=16 DELAY=90s PEERS=1
-	$(if $(PEERS),bin/peers --backlogs,bin/bench backlogs) $(if $(SHAPES),--shapes $(SHAPES)) \
+backlogs: build $(if $(PEERS),bin/peers,bin/bench) ## check backlogs of all shapes on three hosts: SHAPES=plain,delayed FACTORS=2,20 MEMORY=16 DELAY=90s DEFAULTS=1 PEERS=1
+	$(if $(PEERS),$(PEERS_PROGRAM) --backlogs,bin/bench backlogs) $(if $(SHAPES),--shapes $(SHAPES)) $(if $(DEFAULTS),--defaults) \
 		$(if $(FACTORS),--factors $(FACTORS)) $(if $(MEMORY),--max-memory $(MEMORY)) $(if $(DELAY),--delay $(DELAY))
 
 recovery: ROUND_TRIP ?= 5ms
 recovery: STEADY ?= 10s
 recovery: build $(if $(PEERS),bin/peers,bin/bench) ## measure the time back to three whole copies: MEGABYTES=500,5000 ONLY="lost disk" ROUNDS=1 PEERS=1
-	$(call measure,$(if $(PEERS),bin/peers --recovery,bin/bench recovery),1) $(if $(MEGABYTES),--megabytes $(MEGABYTES)) \
-		$(if $(RABBITMQ),--rabbitmq $(RABBITMQ))
+	$(call measure,$(if $(PEERS),$(PEERS_PROGRAM) --recovery,bin/bench recovery),1) $(if $(MEGABYTES),--megabytes $(MEGABYTES))
 
 queues: build bin/bench ## make a million queues, use some, and measure that: make queues COUNT=100000
 	bin/bench queues --count $(or $(COUNT),1000000)

@@ -57,9 +57,12 @@ func runBacklog(ctx context.Context, o Backlogs, s *shape, bytes int, binary, di
 			defer exec.Command("umount", disk).Run() // after a failure, the folder cannot be removed
 		}
 	}
+	flags := []string{"--push-allow=127.0.0.1/32"}
+	if !o.Defaults {
+		flags = append(flags, fmt.Sprint("--max-memory=", o.MaxMemory))
+	}
 	var err error
-	r.machines, err = procs.StartMachines(procs.MachinesOptions{Binary: binary, Dir: dir, Logs: dir,
-		Flags: []string{fmt.Sprint("--max-memory=", o.MaxMemory), "--push-allow=127.0.0.1/32"}})
+	r.machines, err = procs.StartMachines(procs.MachinesOptions{Binary: binary, Dir: dir, Logs: dir, Flags: flags})
 	if err != nil {
 		return &r.result, err
 	}
@@ -68,6 +71,7 @@ func runBacklog(ctx context.Context, o Backlogs, s *shape, bytes int, binary, di
 		return &r.result, err
 	}
 	r.awaitSmallQueues()
+	r.result.limit = r.metric(0, "chasqui_message_memory_limit_bytes")
 	r.check(pause(r.ctx, settling))
 	idle := r.watch(func() { r.check(pause(r.ctx, idling)) })
 	r.requests.Store(0)
@@ -167,16 +171,20 @@ func (r *backlogRun) watch(work func()) usage {
 	}
 	watchers.Go(func() {
 		for i := 0; pause(ctx, smallInterval) == nil; i++ {
-			page, err := r.machines.Metrics(r.machines.Names[i%machines])
-			r.check(err)
-			used, err := numberAfter(page, "chasqui_message_memory_used_bytes")
-			r.check(err)
-			r.result.counted = max(r.result.counted, used)
+			r.result.counted = max(r.result.counted, r.metric(i%machines, "chasqui_message_memory_used_bytes"))
 		}
 	})
 	c, err := usageOf(r.machines.PIDs(), work)
 	r.check(err)
 	return c
+}
+
+func (r *backlogRun) metric(machine int, name string) int64 {
+	page, err := r.machines.Metrics(r.machines.Names[machine])
+	r.check(err)
+	value, err := numberAfter(page, name)
+	r.check(err)
+	return value
 }
 
 // restart kills all hosts, and measures the time until they are ready and the small queues work.

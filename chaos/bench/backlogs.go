@@ -16,6 +16,7 @@ type Backlogs struct {
 	Shapes    []string      `help:"Names of the shapes. Default: all."`
 	Factors   []int         `help:"Sizes of each backlog, in multiples of --max-memory." default:"2,20"`
 	MaxMemory int           `help:"MiB for messages on each host." default:"16"`
+	Defaults  bool          `help:"Start the hosts with their default memory. --max-memory then only sizes the backlogs."`
 	Delay     time.Duration `help:"Delay of messages in the largest backlog. It must outlast the sends." default:"90s"`
 	Patience  time.Duration `help:"How long a step may make no progress." default:"30s"`
 }
@@ -40,11 +41,11 @@ const (
 type backlogResult struct {
 	usage
 	messages, entered, requests int64
-	// counted is the peak of the memory that a host has counted for messages.
-	counted     int64
-	restart     time.Duration
-	smallErrors int64
-	remark      string
+	// counted is the peak of the memory that a host has counted for messages, and limit its --max-memory.
+	counted, limit int64
+	restart        time.Duration
+	smallErrors    int64
+	remark         string
 }
 
 func (r *backlogResult) perMessage() time.Duration {
@@ -143,9 +144,8 @@ func (o *Backlogs) judge(s *shape, r, smaller *backlogResult) error {
 			broken = append(broken, fmt.Errorf("%s %d MiB, more than %d", what, bytes>>20, most>>20))
 		}
 	}
-	limit := int64(o.MaxMemory) << 20
-	atMost("a host took", r.peak, limit*3/2+besideMessages)
-	atMost("messages took", r.counted, limit+overdraft)
+	atMost("a host took", r.peak, r.limit*3/2+besideMessages)
+	atMost("messages took", r.counted, r.limit+overdraft)
 	if s.bodyBytes >= 1<<10 && s.limitedBy != "disk" {
 		if r.written <= r.entered/2 {
 			broken = append(broken, errors.New("writes are not counted: set TMPDIR to a folder on a disk"))

@@ -54,6 +54,8 @@ type Options struct {
 type work struct {
 	name                     string
 	clients, batch, messages int
+	// bodyBytes is 0 for the usual size.
+	bodyBytes int
 	// attempts is how often a client tries each request, as SDKs do, before it has failed. 0 is once.
 	attempts int
 	// late are messages that are sent while all others wait, and measured by themselves.
@@ -72,6 +74,7 @@ var works = []work{
 	{name: "batches of 10, 128 clients", clients: 128, batch: 10, messages: 100_000},
 	{name: "one by one, 64 clients", clients: 64, batch: 1, messages: 20_000},
 	{name: "one by one, one client", clients: 1, batch: 1, messages: 5000},
+	{name: "64 KiB, one by one, 16 clients", clients: 16, batch: 1, messages: 4000, bodyBytes: 64 << 10},
 	{name: "steady, 500 batches of 10 a second", clients: steadyReceivers + 63, batch: 10, every: time.Second / 500},
 	{name: "500 batches a second at the leader's machine", clients: steadyReceivers + 63, batch: 10,
 		every: time.Second / 500, atLeader: true},
@@ -305,7 +308,7 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 		first, step = leader, machines
 	}
 	for i := range clients {
-		client, err := service.Connect(queue, first+i*step, w.batch, bodyBytes)
+		client, err := service.Connect(queue, first+i*step, w.batch, cmp.Or(w.bodyBytes, bodyBytes))
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ import (
 type fixedLoad struct {
 	name           string
 	clients, batch int
+	// bodyBytes is 0 for the usual size.
+	bodyBytes int
 	// requests is how many requests each client makes in a turn.
 	requests int
 	// every is the time between two sends of a steady load, which all systems get at the same time.
@@ -28,6 +31,7 @@ var fixedLoads = []fixedLoad{
 	{name: "batches of 10, 128 clients", clients: 128, batch: 10, requests: 2},
 	{name: "one by one, 64 clients", clients: 64, batch: 1, requests: 6},
 	{name: "one by one, one client", clients: 1, batch: 1, requests: 50},
+	{name: "64 KiB, one by one, 16 clients", clients: 16, batch: 1, requests: 3, bodyBytes: 64 << 10},
 	{name: "steady, 200 batches of 10 a second", clients: 12, batch: 10, every: time.Second / 200},
 }
 
@@ -91,7 +95,7 @@ func (l fixedLoad) onNewQueue(r *runner, round int, do func(clients [][]load.Cli
 		}
 		// Each client has a connection to each machine, so it does not matter which machine leads the queue.
 		for number := range l.clients * machines {
-			client, err := service.Connect(queue, number, l.batch, bodyBytes)
+			client, err := service.Connect(queue, number, l.batch, cmp.Or(l.bodyBytes, bodyBytes))
 			if err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ func (s SQS) CreateQueue(name string, attributes map[string]string) (url string,
 func (s SQS) Client(url string, number, batch, bodyBytes int) Client {
 	c := &client{connection: s.connect(number), url: strconv.Quote(url), batch: batch}
 	c.receive = fmt.Appendf(nil, `{"QueueUrl":%s,"MaxNumberOfMessages":%d,"WaitTimeSeconds":1}`, c.url, batch)
-	body := bytes.Repeat([]byte("x"), bodyBytes)
+	body := escape(Body(bodyBytes))
 	c.sendAction, c.send = "SendMessage", fmt.Appendf(nil, `{"QueueUrl":%s,"MessageBody":"%s"}`, c.url, body)
 	if batch > 1 {
 		entry := `"MessageBody":"` + string(body) + `"`
@@ -59,7 +59,7 @@ func (s SQS) Client(url string, number, batch, bodyBytes int) Client {
 	}
 	for rest, found := c.send, true; found; {
 		if _, rest, found = bytes.Cut(rest, []byte(`"MessageBody":"`)); found {
-			c.bodies = append(c.bodies, rest[:bodyBytes])
+			c.bodies = append(c.bodies, rest[:len(body)])
 		}
 	}
 	return c

@@ -2,8 +2,6 @@ package load
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -65,28 +63,4 @@ func Steady(ctx context.Context, every, duration time.Duration, senders, receive
 	stop()
 	all.Wait()
 	return sent, receives.result("from send to receive")
-}
-
-// StampBytes is the length of the time at the beginning of a body.
-const StampBytes = 16
-
-// epoch is what stamps count from, on the monotonic clock.
-var epoch = time.Now()
-
-// Stamp writes the time at which a message was due at the beginning of its body, if the body is long enough.
-func Stamp(body []byte, due time.Time) {
-	if len(body) >= StampBytes {
-		hex.Encode(body, binary.BigEndian.AppendUint64(make([]byte, 0, 8), uint64(due.Sub(epoch))))
-	}
-}
-
-// ReadStamp passes the time in a body to arrived, unless arrived is nil or the body has none.
-func ReadStamp(body []byte, arrived func(due time.Time)) {
-	var since [8]byte
-	if arrived == nil || len(body) < StampBytes {
-		return
-	}
-	if _, err := hex.Decode(since[:], body[:StampBytes]); err == nil {
-		arrived(epoch.Add(time.Duration(binary.BigEndian.Uint64(since[:]))))
-	}
 }

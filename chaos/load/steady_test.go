@@ -18,7 +18,7 @@ type stalling struct {
 func (s *stalling) Send(due time.Time) (int, error) {
 	s.stall.Do(func() { time.Sleep(100 * time.Millisecond) })
 	time.Sleep(time.Millisecond)
-	body := make([]byte, StampBytes)
+	body := Body(100)
 	Stamp(body, due)
 	s.bodies <- body
 	return 1, nil

@@ -114,7 +114,7 @@ func (j *jetStream) Connect(queue string, number, batch, bodyBytes int) (load.Cl
 	if err != nil {
 		return nil, err
 	}
-	c := &natsClient{connection: connection, queue: queue, batch: batch, body: make([]byte, bodyBytes)}
+	c := &natsClient{connection: connection, queue: queue, batch: batch, body: load.Body(bodyBytes)}
 	if c.stream, err = jetstream.New(connection); err != nil {
 		return nil, err
 	}

@@ -145,7 +145,7 @@ func (r *rabbitMQ) Connect(queue string, number, batch, bodyBytes int) (load.Cli
 	if err != nil {
 		return nil, err
 	}
-	c := &rabbitClient{connection: connection, queue: queue, batch: batch, body: make([]byte, bodyBytes)}
+	c := &rabbitClient{connection: connection, queue: queue, batch: batch, body: load.Body(bodyBytes)}
 	if c.channel, err = connection.Channel(); err != nil {
 		return nil, err
 	}
