@@ -190,3 +190,12 @@ func TestSharedPartsCountAsPending(t *testing.T) {
 	require.Equal(t, 3*(headerBytes+len(part.Data)), l.pending.length)
 	require.EqualValues(t, l.pending.length, l.appended)
 }
+
+func TestJoinedWritesCopyAllButVeryLargeParts(t *testing.T) {
+	b := batch{joins: true}
+	b.add(Part{Data: make([]byte, unjoinedBytesMin-1), Immutable: true})
+	b.add(Part{Data: make([]byte, unjoinedBytesMin)})
+	require.Empty(t, b.shared)
+	b.add(Part{Data: make([]byte, unjoinedBytesMin), Immutable: true})
+	require.Len(t, b.shared, 1)
+}

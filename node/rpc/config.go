@@ -19,8 +19,8 @@ type Config struct {
 	// not count while they are deferred. Default 64 MiB.
 	MaxPendingBytes int
 
-	// JoinWrites makes a connection send each batch of frames in a single Write, copying large parts to do so. Use it
-	// for connections without vectored writes, such as TLS. Default off.
+	// JoinWrites makes a connection send each batch of frames in a single Write, copying parts of less than 128 KiB to
+	// do so. Use it for connections without vectored writes, such as TLS. Default off.
 	JoinWrites bool
 
 	// MaxInFlightPerConnection is how many Handle functions run at once for one connection of a Server. Further

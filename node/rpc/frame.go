@@ -46,10 +46,10 @@ const (
 	lengthBytes = 4
 	crcOffset   = 19
 	// bodyFirstBytes is the most that is allocated for a body before its bytes arrive. For a longer body the slice
-	// grows as they come, so a header with a false length costs its sender as many bytes as it costs us. The value is
+	// grows by bodyGrowth as they come, so a header with a false length costs its sender bytes too. The value is
 	// enough for a replication batch of a MiB and its header. Most bytes come in such batches, and they need not be
-	// copied.
-	bodyFirstBytes = 1<<20 + 64<<10
+	// copied. The largest append takes one more step.
+	bodyFirstBytes, bodyGrowth = 1<<20 + 64<<10, 8
 )
 
 type frameType uint8
@@ -192,7 +192,7 @@ func readBody(r io.Reader, n int) ([]byte, error) {
 		if have == n {
 			return body, nil
 		}
-		grown := make([]byte, min(n, 2*have))
+		grown := make([]byte, min(n, bodyGrowth*have))
 		copy(grown, body)
 		body = grown
 	}

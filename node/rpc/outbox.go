@@ -273,6 +273,8 @@ const (
 	// sharedBytesMin is the length from which an immutable part is not copied into the batch. From there on the copy
 	// costs more than one more piece in the system call.
 	sharedBytesMin = 4 << 10
+	// unjoinedBytesMin replaces it if each piece needs a system call of its own (Config.JoinWrites).
+	unjoinedBytesMin = 128 << 10
 	// keepBufferBytes is the largest buffer of a batch that is kept for reuse; a larger one was for a burst.
 	keepBufferBytes = 4 << 20
 )
@@ -280,7 +282,7 @@ const (
 // batch is a piece of the stream that is written at once. It consists of copied bytes, and of large parts between them
 // that are not copied. The zero value is empty.
 type batch struct {
-	joins  bool // all parts are copied
+	joins  bool // Config.JoinWrites
 	copied []byte
 	shared []sharedPart // in the order of the stream
 	length int          // bytes of both
@@ -294,7 +296,7 @@ type sharedPart struct {
 
 // add appends a part. Its bytes are copied unless it is immutable and large.
 func (b *batch) add(p Part) {
-	if b.joins || !p.Immutable || len(p.Data) < sharedBytesMin {
+	if !p.Immutable || len(p.Data) < sharedBytesMin || b.joins && len(p.Data) < unjoinedBytesMin {
 		b.copy(p.Data)
 		return
 	}

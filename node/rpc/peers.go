@@ -96,6 +96,15 @@ func (c *Client) Drop(address string) {
 	}
 }
 
+// EndBackoff lets the next call to address dial at once. Use it when the program there has shown that it is back.
+func (c *Client) EndBackoff(address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.peers[address]; p != nil {
+		p.retryAt = time.Time{}
+	}
+}
+
 // makeRoomLocked ensures that c.peers can hold one more address. At the limit, it evicts an address that has no
 // connection and is not in backoff.
 func (c *Client) makeRoomLocked() error {

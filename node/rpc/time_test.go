@@ -470,6 +470,10 @@ func TestBackoff(t *testing.T) {
 		_, err := client.Call(context.Background(), "peer", methodEcho, nil)
 		require.ErrorIs(t, err, ErrNotSent)
 		require.Equal(t, before+1, dials, "Drop ends the pause")
+		client.EndBackoff("peer")
+		_, err = client.Call(context.Background(), "peer", methodEcho, nil)
+		require.ErrorIs(t, err, ErrNotSent)
+		require.Equal(t, before+2, dials)
 
 		start := time.Now()
 		_, err = client.Call(context.Background(), "hole", methodEcho, nil)
