@@ -30,7 +30,6 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		if r.fsm.halted.Load() {
 			return
 		}
-		r.endRejoin()
 		// A candidate with a slow disk may lose election after election. Each vote for it makes this replica wait anew.
 		if _, known := r.Leader(); slow && (known || r.group.HardState().Term > firstTerm) {
 			slow = false

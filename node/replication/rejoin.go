@@ -86,8 +86,8 @@ const (
 const allLost = "all members have lost the data of this group, so it is unavailable; " +
 	"docs/disaster.md says what can be done"
 
-// rejoinPause is the pause between two rounds of queries.
-const rejoinPause = 250 * time.Millisecond
+// rejoinPause is the pause between two rounds of queries, and catchUpPoll between two looks at the log.
+const rejoinPause, catchUpPoll = 250 * time.Millisecond, 100 * time.Millisecond
 
 // ErrMayNotRejoin means that this host has state of the group, or is its only member.
 var ErrMayNotRejoin = errors.New("replica may not rejoin")
@@ -262,26 +262,26 @@ func (r *Replica) begin(ctx context.Context, mark rejoinMark, form bool) error {
 	return r.run()
 }
 
-// endRejoin makes the replica an ordinary member, which votes, once it has caught up.
-func (r *Replica) endRejoin() {
-	if r.recovery.Load() != stateCatchingUp {
-		return
+// awaitCatchUp makes the replica an ordinary member, which votes, once it has caught up.
+func (r *Replica) awaitCatchUp(ctx context.Context) {
+	var err error
+	for done := false; !done && err == nil; done, err = r.caughtUp() {
+		if node.WaitAligned(ctx, r.groups.host.Clock, catchUpPoll) != nil || r.fsm.halted.Load() {
+			return
+		}
 	}
-	done, err := r.caughtUp()
-	if err == nil && done {
+	if err == nil {
 		err = r.logs.flush() // an ordinary member must have on disk what it has caught up with
 	}
-	if err == nil && done {
+	if err == nil {
 		err = r.removeMark()
 	}
 	if err != nil {
 		r.groups.host.Fail(fmt.Errorf("end the rejoining of %s: %w", r.cfg.Name, err))
 		return
 	}
-	if done {
-		r.setRecoveryState(stateIntact)
-		r.groups.host.Log.Info("rejoined a group", "group", r.cfg.Name, "term", r.currentRaft().raft.CurrentTerm())
-	}
+	r.setRecoveryState(stateIntact)
+	r.groups.host.Log.Info("rejoined a group", "group", r.cfg.Name, "term", r.currentRaft().raft.CurrentTerm())
 }
 
 func (r *Replica) caughtUp() (bool, error) {

@@ -84,6 +84,24 @@ func TestAHostThatLostItsDiskRejoinsAndVotes(t *testing.T) {
 	})
 }
 
+func TestARejoinWaitsNeitherForABackoffNorForHousekeeping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.CheckInterval = time.Hour
+		c := newTestCluster(t, 3, cfg)
+		leader := c.leader(t)
+		wiped, _ := c.others(leader)
+		wiped.wipe()
+		propose(t, leader, "a")
+		time.Sleep(5 * time.Second)
+		wiped.start()
+		time.Sleep(rejoinPause / 2)
+		require.NotNil(t, wiped.replica.currentRaft(), "the first round of queries was enough")
+		time.Sleep(2 * appendPauseMax)
+		require.True(t, wiped.member())
+	})
+}
+
 func TestAHostRejoinsBySnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, testConfig())
