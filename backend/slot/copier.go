@@ -24,6 +24,8 @@ const (
 	windowMax, windowBytesMax = 64, 4 << 20
 	// turnBytes is how much a slot copies before other slots of its host get a turn.
 	turnBytes = 64 << 20
+	// busyPutBytes share a sync on a busy host, so that the syncs of its journal do not wait long behind them.
+	busyPutBytes = 400 << 10
 	// combinesMax is after how many failures a copier stops to combine damaged copies, which is expensive.
 	combinesMax = 64
 )
@@ -81,7 +83,7 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 			due, fetched = fetched, nil
 		}
 		var fetchErr, putErr error
-		steps := []func(){func() { putErr = c.put(due) }, func() {
+		steps := []func(){func() { putErr = c.putGently(due) }, func() {
 			began := c.host.Clock.Now()
 			fetched, fetchErr = c.fetchAll(ctx, fetched, segments[:n])
 			if c.window = min(max(c.window, 2*n), windowMax); node.Since(c.host.Clock, began) > windowTime {
@@ -92,11 +94,26 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 		if err := cmp.Or(ctx.Err(), putErr); err != nil {
 			return err
 		} else if fetchErr != nil {
-			return errors.Join(fetchErr, c.put(fetched))
+			return errors.Join(fetchErr, c.putGently(fetched))
 		}
 		segments = segments[n:]
 	}
-	return c.put(fetched)
+	return c.putGently(fetched)
+}
+
+// putGently stores segments, in small steps if clients need the disk.
+func (c *copier) putGently(segments []queue.Segment) error {
+	for len(segments) > 0 {
+		n := len(segments)
+		if c.replicas.Busy() {
+			n = fitting(segments, busyPutBytes)
+		}
+		if err := c.put(segments[:n]); err != nil {
+			return err
+		}
+		segments = segments[n:]
+	}
+	return nil
 }
 
 // fitting returns how many of the first segments fit into so many bytes, but at least 1.

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,31 @@ func TestOnlyABusyHostPacesCopies(t *testing.T) {
 		require.InEpsilon(t, time.Second/8, copyFiles(), 0.25)
 		time.Sleep(time.Second)
 		require.Less(t, copyFiles(), time.Second/16)
+	})
+}
+
+func TestABusyHostSpreadsTheReadsOfAWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, testConfig())
+		leader := c.leader(t)
+		for range 2 * busyFrames {
+			propose(t, leader, "x")
+			time.Sleep(time.Second / busyFrames / 2)
+		}
+		require.True(t, leader.node.Busy())
+		readAt := make([]time.Time, 9)
+		give := func(i int) {
+			_, _ = leader.node.copies.give(func() ([]byte, error) { // which fails only with this function
+				readAt[i] = time.Now()
+				return make([]byte, expectedBytesMax), nil
+			}, nil)
+		}
+		give(0)
+		leader.node.tasks.Each("give", len(readAt), give)
+		slices.SortFunc(readAt, time.Time.Compare)
+		for i := 1; i < len(readAt); i++ {
+			require.InEpsilon(t, time.Second*expectedBytesMax/busyCopyBytes, readAt[i].Sub(readAt[i-1]), 0.1)
+		}
 	})
 }
 

@@ -147,6 +147,7 @@ func (r *Replica) processOf(ctx context.Context, id string) (uint64, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.HeartbeatTimeout)
 	defer cancel()
+	r.groups.client.EndBackoff(address) // the member has just called
 	body, err := r.groups.client.Call(ctx, address, MethodProcessID, nil)
 	if err != nil {
 		return 0, err
@@ -257,12 +258,12 @@ func (n *Groups) handleQuery(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
-	answer, err := replica.cfg.HandleQuery(call.Context(), question)
+	ctx := call.Context()
+	answer, err := n.copies.give(func() ([]byte, error) { return replica.cfg.HandleQuery(ctx, question) }, ctx.Done())
 	if err != nil {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()})
 		return
 	}
-	n.copies.pace(len(answer), call.Context().Done())
 	call.ReplyWhenRoom(func() []byte { return answer })
 }
 
