@@ -39,6 +39,8 @@ const (
 	missedBytes = 200e6
 	// wholePoll is the time between two looks at the victim, and recoveryMax bounds a fill and a steady load.
 	wholePoll, recoveryMax = 20 * time.Millisecond, 30 * time.Minute
+	// After aging, chasqui has moved the bodies of a backlog to the disk, and is idle.
+	aging = 80 * time.Second
 	// recoveryClients send batches of recoveryBatch messages, under a steady load every steadyEvery.
 	recoveryClients, recoveryBatch, steadyEvery = 16, 10, time.Second / 100
 )
@@ -49,9 +51,12 @@ type outage struct {
 	// harm returns how many bytes the victim lacks afterwards.
 	harm                      func(*recoveryRun) (int64, error)
 	lostDisk, distant, loaded bool
+	// young says that it follows the sends at once. Part of the backlog is then still in memory, and in the log.
+	young bool
 }
 
 var outages = []outage{
+	{name: "a lost disk, right after the sends", harm: (*recoveryRun).loseDisk, lostDisk: true, young: true},
 	{name: "a restart", harm: func(*recoveryRun) (int64, error) { return 0, nil }},
 	{name: "lost files, idle", harm: (*recoveryRun).loseFiles},
 	{name: "a lost disk, idle", harm: (*recoveryRun).loseDisk, lostDisk: true},
@@ -63,7 +68,7 @@ var outages = []outage{
 }
 
 // MeasureRecovery writes a table of the times from the start of a failed host until its copy is whole. The first system
-// is chasqui, and the others only lose a disk. One backlog serves all outages, and grows from size to size.
+// is chasqui, and the others only lose a disk after the sends. One backlog serves all outages, and grows.
 func MeasureRecovery(ctx context.Context, o Options, backlog Recovery, systems []System, out io.Writer) (err error) {
 	chosen := slices.DeleteFunc(slices.Clone(outages), func(c outage) bool {
 		return !o.chooses(c.name) || c.distant && o.RoundTrip == 0
@@ -90,9 +95,7 @@ func MeasureRecovery(ctx context.Context, o Options, backlog Recovery, systems [
 		if err := r.run(system, sizes, chosen, out); err != nil {
 			return fmt.Errorf("%s: %w", system.Name, err)
 		}
-		sizes, chosen = sizes[:1], slices.DeleteFunc(chosen, func(c outage) bool {
-			return !c.lostDisk || c.distant || c.loaded
-		})
+		sizes, chosen = sizes[:1], slices.DeleteFunc(chosen, func(c outage) bool { return !c.young })
 	}
 	return nil
 }
@@ -132,7 +135,13 @@ func (r *recoveryRun) run(system System, sizes []int, chosen []outage, out io.Wr
 			return err
 		}
 		r.backlog = int64(size) * 1e6
+		idleAt := time.Now().Add(aging)
 		for _, c := range chosen {
+			if !c.young {
+				if err := pause(r.ctx, time.Until(idleAt)); err != nil {
+					return err
+				}
+			}
 			rounds := make([]recovered, r.options.Rounds)
 			for i := range rounds {
 				if rounds[i], err = r.measure(c); err != nil {
