@@ -12,17 +12,16 @@ const (
 	None Kind = iota
 	// Send is a send, or a fetch from a source.
 	Send
-	// Restore brings messages from a backup, whatever its size.
-	Restore
-	// Release is a fetch without messages, which releases waiting groups.
-	Release
+	// Uncapped is a send that caps must not stop: the messages of a backup, whatever its size, or a fetch without
+	// messages, which releases waiting groups.
+	Uncapped
 	// Move brings messages from another queue, and frees room there. Refused messages wait in their origin.
 	Move
 	// Unblock is a fetch without which a queue cannot drain (Turns.MayFetch).
 	Unblock
 	// Overdraw stores a message for a full subscription, after other subscribers have got it (Overdraft).
 	Overdraw
-	// Copy announces a migration, or brings a segment. The partition has no share yet, and asks Host.Reserve.
+	// Copy announces a migration, or brings a segment. The partition has no share yet.
 	Copy
 	// Frozen brings the rest of an admitted partition, which is unavailable meanwhile.
 	Frozen
@@ -32,6 +31,8 @@ const (
 type Rules struct {
 	// Caps are those of package caps, and FullDisk is the reserve of package replication.
 	Caps, FullDisk bool
+	// BusyDisk refuses while many segments wait to be written, and Reserve if Host.Reserve does.
+	BusyDisk, Reserve bool
 	// shares are those of memory and disk. stored exempts from them while the queue holds less than movedBytesMin, and
 	// from the share of memory while the host is below its limit. So a redrive can empty a full host.
 	shares, stored bool
@@ -44,22 +45,14 @@ type Rules struct {
 func (k Kind) Rules() Rules {
 	return [...]Rules{
 		Send:     {Caps: true, FullDisk: true, shares: true},
-		Restore:  {FullDisk: true, shares: true},
-		Release:  {FullDisk: true, shares: true},
+		Uncapped: {FullDisk: true, shares: true},
 		Move:     {Caps: true, shares: true, stored: true},
 		Unblock:  {FullDisk: true},
 		Overdraw: {FullDisk: true, overdraft: true},
-		Copy:     {FullDisk: true},
-		Frozen:   {FullDisk: true, overdraft: true},
+		Copy:     {FullDisk: true, BusyDisk: true, Reserve: true},
+		Frozen:   {FullDisk: true, BusyDisk: true, overdraft: true},
 	}[k]
 }
-
-const (
-	movedBytesMin = 1 << 20
-	// A partition with up to smallMemory may migrate to any host that is not above its limit, and one with up to smallDisk
-	// to any disk that is not full.
-	smallMemory, smallDisk = 32 << 10, DiskBytesMin / 8
-)
 
 // Refusal is the reason why a queue must not grow, or "". Clients see it, so it names no other queue.
 type Refusal string

@@ -7,10 +7,6 @@ import (
 	"chasqui/backend/queue"
 )
 
-// Commands that wait to be applied may take 1/arrivalParts of the limit, but at least arrivalBytesMin and at most
-// arrivalBytesMax. One queue gets about half of that.
-const arrivalParts, arrivalBytesMin, arrivalBytesMax = 4, 32 << 20, 256 << 20
-
 // arrivals counts the bytes of messages that a host has accepted, and that no source holds yet.
 type arrivals struct {
 	mu    sync.Mutex // guards the fields below

@@ -3,7 +3,6 @@ package budget
 import (
 	"maps"
 	"math"
-	"time"
 
 	"chasqui/backend/queue"
 )
@@ -20,17 +19,6 @@ import (
 // The window of a FIFO queue has the headers among which it searches for a free group. Windows divide an allowance that
 // does not shrink with the free memory. Otherwise memory that cannot spill, such as the deduplication IDs of other
 // queues, would stop all searches.
-
-const (
-	// fewSegments and fewBytes are more than reloads bring.
-	fewSegments, fewBytes = 3, 1 << 20
-	// The allowance for windows is 1/searchParts of the limit, and at most the overdraft for draining.
-	searchParts = 4
-	// BodyAge is the age from which bodies leave the memory, so that snapshots do not write an idle backlog again.
-	BodyAge = time.Minute
-	// turnsMax partitions of a slot may each reload turnBytes more than they had.
-	turnsMax, turnBytes = 16, 256 << 10
-)
 
 // Partition is the present state of a partition. The plan may be older.
 type Partition struct {

@@ -8,8 +8,6 @@ import (
 )
 
 const (
-	// OverdraftBytes is what all full subscriptions of a host may store beyond their limits. It fits on a low disk.
-	OverdraftBytes = DiskBytesMin
 	// debtBytesMin is the least that a send counts, which bounds the number of debts.
 	debtBytesMin = 2 << 10
 	// debtKeep ends the debts of subscriptions that were deleted, or have another leader.

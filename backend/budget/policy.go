@@ -11,6 +11,16 @@
 //	the largest queues:      spill            stop reloading   refuse sends
 //	disk      |------------------------------------------------|--------|-- reserve ----|
 //
+// A new limit belongs to the place that answers its question:
+//
+//	how much?                                     limits.go
+//	which commands obey it?                       Kind.Rules
+//	may a queue add messages?                     Plan.Admit, and Host.Reserve for a partition without a share
+//	may a partition keep or reload messages?      Plan.Keep, Plan.MaySearch and Turns.MayReload
+//	how much may be on its way, or be overdrawn?  Host.Arrive and Overdraft
+//
+// Limits that do not depend on the room of a host stay outside: caps, rates, and the reserve of the journal.
+//
 // Nothing here is replicated, and no applied command depends on it. Each host counts all its replicas, and decides for
 // the slots that it leads.
 package budget
@@ -18,52 +28,8 @@ package budget
 import (
 	"cmp"
 	"iter"
-	"math"
 
 	"chasqui/backend/queue"
-)
-
-// use is a reason for which a queue takes more room.
-type use struct {
-	// percent is the part of the limit up to which all queues may grow.
-	percent int64
-	// overdraft is by how many bytes small queues may take the host above its limit. Large queues may have filled the
-	// limit, because requests in progress are not counted, or because the limit was higher before a restart.
-	overdraft int64
-}
-
-var (
-	// keeping holds messages in memory that consumers may not need.
-	keeping = use{percent: 50}
-	// draining brings messages for consumers. It ends before adding, so a queue whose consumers delete nothing still takes
-	// messages, which go to the disk.
-	draining = use{percent: 75, overdraft: 64 << 20}
-	// adding accepts new messages.
-	adding = use{percent: 90, overdraft: 128 << 20}
-)
-
-// multiple returns what the queues divide while so many bytes are free.
-func (u use) multiple(free int64) int64 { return free * u.percent / (100 - u.percent) }
-
-const (
-	// Bursts stay in memory while all messages take less than 1/plentyParts of the limit and plentyBytesMax. Small loads
-	// then need no disk reads. More would enlarge each snapshot, which halves the throughput of a burst.
-	plentyParts, plentyBytesMax = 8, 256 << 20
-	// reportPercent is the part of its limit from which a host tells its peers, so that they spill in time.
-	reportPercent = 25
-	// LowPercent is the part of the limit from which operators are warned, and no partition migrates to the host.
-	LowPercent = 85
-	// The queues of a full host divide 1/fullParts of its limit, while the overdraft lasts.
-	fullParts = 16
-	// DiskBytesMin is the least that the queues divide of a disk. A message is written three times, and these writes fit
-	// into the two default segments of the journal that lie between a low disk and a full disk.
-	DiskBytesMin = 32 << 20
-	// nearPercent is the part of its share of the disk from which a queue is named to peers and operators.
-	nearPercent = 75
-	// Deleted messages may occupy 1/wasteParts of the room on the disk before their files are repacked.
-	wasteParts = 8
-	// Unlimited is more room than any disk has.
-	Unlimited = math.MaxInt64 >> 8
 )
 
 // Load is the memory of a host, in bytes.

@@ -3,6 +3,7 @@ package budget
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -172,6 +173,60 @@ func TestSearchesGetRoomAndComeToRest(t *testing.T) {
 		for _, q := range searchers {
 			require.True(t, end.Overdrawn() || q.Window >= min(m.limit/searchParts, draining.overdraft)/n/n)
 		}
+	})
+}
+
+// A standard queue reloads two segments ahead while it is roomy, and otherwise what consumers need now.
+func TestAPartitionMayKeepWhatItReloads(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := drawModel(t)
+		m.fill(t, 130)
+		plan := m.decide()
+		for _, q := range m.queues {
+			part := Partition{ID: queue.PartitionID{Queue: q.Queue}, Resident: q.Memory, Segment: queue.SegmentMessagesMax,
+				Consumed: true}
+			keep, limited := plan.Keep(part)
+			require.False(t, limited && plan.Roomy(q.Queue, part.Segment), "%+v", q)
+			if plan.drain.share(q.Queue).Fits(1) {
+				require.Greater(t, keep.Messages, 2*part.Segment, "%+v", q)
+			}
+		}
+	})
+}
+
+// Otherwise consumers would cause refusals, and refusals and deletes could take turns forever.
+func TestADeleteTakesNothingFromAnyQueue(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := drawModel(t)
+		m.fill(t, 130)
+		before, freed := m.decide(), &m.queues[rapid.IntRange(0, len(m.queues)-1).Draw(t, "queue")]
+		freed.Memory -= rapid.Int64Range(0, freed.Memory).Draw(t, "memory")
+		freed.Stored -= rapid.Int64Range(0, freed.Stored).Draw(t, "disk")
+		after := m.decide()
+		for _, q := range m.queues {
+			if before.Admit(Send, q.Queue, 1, alone) == "" {
+				require.Empty(t, after.Admit(Send, q.Queue, 1, alone), "%+v", q)
+			}
+			require.False(t, before.Roomy(q.Queue, 1) && !after.Roomy(q.Queue, 1), "%+v must spill", q)
+		}
+	})
+}
+
+// All partitions of a backlog migrate to a host at once.
+func TestMigrationsLeaveRoomForSmallQueues(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m, now := drawModel(t), time.Now()
+		h, backlog := New(0), m.disk/100*rapid.Int64Range(55, 300).Draw(t, "percent")
+		h.SetDisk(Disk{Room: m.disk, Divided: true})
+		partitions := rapid.Int64Range(4, 32).Draw(t, "partitions")
+		for i := range uint64(partitions) {
+			if h.Reserve(queue.PartitionID{Queue: i}, Size{Disk: backlog / partitions}, nil, nil, now) == "" {
+				m.queues[0].Stored += backlog / partitions
+			}
+		}
+		require.Positive(t, m.queues[0].Stored)
+		require.LessOrEqual(t, m.queues[0].Stored, m.disk/10*9)
+		require.Empty(t, m.decide().Admit(Send, 2, mib, alone))
 	})
 }
 

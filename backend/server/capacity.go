@@ -22,16 +22,14 @@ func kindOf(request *backend.Execute) budget.Kind {
 	}
 	switch c, err := request.Decode(); {
 	case err != nil: // the slot rejects it
-	case c.Transfer != nil && c.Transfer.Origin.FromBackup():
-		return budget.Restore
+	case c.Transfer != nil && c.Transfer.Origin.FromBackup(), c.Fetch != nil && len(c.Fetch.Messages) == 0:
+		return budget.Uncapped
 	case c.Transfer != nil:
 		return budget.Move
 	case c.Import != nil && c.Import.Parts > 0:
 		return budget.Frozen
 	case c.Import != nil:
 		return budget.Copy
-	case c.Fetch != nil && len(c.Fetch.Messages) == 0:
-		return budget.Release
 	}
 	return budget.Send
 }
@@ -65,10 +63,10 @@ func (s *Server) checkCapacity(target *slot.Slot, request *backend.Execute, kind
 	if err := replica.CheckDiskSpace(); err != nil && kind.Rules().FullDisk {
 		return budget.Refusal(err.Error() + ", so sends are refused")
 	}
-	if request.Kind == queue.KindImport && target.HasWriteBacklog() {
+	if kind.Rules().BusyDisk && target.HasWriteBacklog() {
 		return "the disk has enough to do"
 	}
-	if kind == budget.Copy && replica.IsLeader() { // a follower refuses the import, so it must reserve nothing
+	if kind.Rules().Reserve && replica.IsLeader() { // a follower refuses the import, so it must reserve nothing
 		if c, err := request.Decode(); err == nil {
 			return s.budget.Reserve(c.Partition, budget.Size{Memory: c.Import.Memory, Disk: c.Import.Disk},
 				s.hostsOf(target.Number()), replica.FollowersBehind(), s.host.Clock.Now())

@@ -1,0 +1,76 @@
+package budget
+
+import (
+	"math"
+	"time"
+)
+
+// This file has all thresholds and allowances of the policy.
+
+// use is a reason for which a queue takes more room.
+type use struct {
+	// percent is the part of the limit up to which all queues may grow.
+	percent int64
+	// overdraft is by how many bytes small queues may take the host above its limit. Large queues may have filled the
+	// limit, because requests in progress are not counted, or because the limit was higher before a restart.
+	overdraft int64
+}
+
+// multiple returns what the queues divide while so many bytes are free.
+func (u use) multiple(free int64) int64 { return free * u.percent / (100 - u.percent) }
+
+// The thresholds from which shares begin.
+var (
+	// keeping holds messages in memory that consumers may not need.
+	keeping = use{percent: 50}
+	// draining brings messages for consumers. It ends before adding, so a queue whose consumers delete nothing still takes
+	// messages, which go to the disk.
+	draining = use{percent: 75, overdraft: 64 << 20}
+	// adding accepts new messages, in memory and on the disk.
+	adding = use{percent: 90, overdraft: 128 << 20}
+)
+
+// The thresholds that act before the shares do.
+const (
+	// Bursts stay in memory while all messages take less than 1/plentyParts of the limit and plentyBytesMax. Small loads
+	// then need no disk reads. More would enlarge each snapshot, which halves the throughput of a burst.
+	plentyParts, plentyBytesMax = 8, 256 << 20
+	// BodyAge is the age from which bodies leave the memory, so that snapshots do not write an idle backlog again.
+	BodyAge = time.Minute
+	// reportPercent is the part of its limit from which a host tells its peers, so that they spill in time.
+	reportPercent = 25
+	// LowPercent is the part of the limit from which operators are warned, and no partition migrates to the host.
+	LowPercent = 85
+	// nearPercent is the part of its share of the disk from which a queue is named to peers and operators.
+	nearPercent = 75
+	// Deleted messages may occupy 1/wasteParts of the room on the disk before their files are repacked.
+	wasteParts = 8
+)
+
+// The allowances, which do not shrink with the free room. They let small queues and consumers go on.
+const (
+	// The queues of a full host divide 1/fullParts of its limit, while the overdraft lasts.
+	fullParts = 16
+	// DiskBytesMin is the least that the queues divide of a disk. A message is written three times, and these writes fit
+	// into the two default segments of the journal that lie between a low disk and a full disk.
+	DiskBytesMin = 32 << 20
+	// OverdraftBytes is what all full subscriptions of a host may store beyond their limits. It fits on a low disk.
+	OverdraftBytes = DiskBytesMin
+	// The allowance for windows is 1/searchParts of the limit, and at most the overdraft for draining.
+	searchParts = 4
+	// A partition above its share may keep fewSegments and fewBytes, which are more than reloads bring.
+	fewSegments, fewBytes = 3, 1 << 20
+	// On an overdrawn host, turnsMax partitions of a slot may each reload turnBytes more than they had.
+	turnsMax, turnBytes = 16, 256 << 10
+	// Commands that wait to be applied may take 1/arrivalParts of the limit, but at least arrivalBytesMin and at most
+	// arrivalBytesMax. One queue gets about half of that.
+	arrivalParts, arrivalBytesMin, arrivalBytesMax = 4, 32 << 20, 256 << 20
+	// A queue that holds less than movedBytesMin takes messages from other queues.
+	movedBytesMin = 1 << 20
+	// A partition with up to smallMemory may migrate to any host that is not above its limit, and one with up to smallDisk
+	// to any disk that is not full.
+	smallMemory, smallDisk = 32 << 10, DiskBytesMin / 8
+)
+
+// Unlimited is more room than any disk has.
+const Unlimited = math.MaxInt64 >> 8
