@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -36,8 +37,13 @@ func TestSharesOfLargeDisksBeginWithTheLevel(t *testing.T) {
 			hosts[i].leave(free)
 		}
 		require.Equal(t, 1, w.fill(1, 1, 10, queue.Send{}))
-		require.Regexp(t, "once the upgrade is complete. Largest queues: 1/q1 ", hosts[1].problem(health.DiskLow))
+		require.Regexp(t, "once the upgrade is complete. Largest queues: 1/q1 ", hosts[1].problem(health.LimitAhead))
+		for _, p := range hosts[1].server.Problems() {
+			require.False(t, p.Code.Unhealthy(), "%s would hold up the upgrade", p.Code)
+		}
 		upgrade(hosts...)
+		require.Empty(t, hosts[1].problem(health.LimitAhead))
+		require.Contains(t, hosts[1].problem(health.DiskLow), "Largest queues: 1/q1 ")
 		require.Zero(t, w.fill(1, 1, 10, queue.Send{}))
 		require.Equal(t, 1, w.fill(2, 1, 10, queue.Send{}))
 		hosts[1].leave(100 << 30)
@@ -76,8 +82,14 @@ func TestAMigrationNeedsRoomOnEachDisk(t *testing.T) {
 }
 
 func TestFIFOFindsAGroupAlthoughOtherQueuesFillTheMemory(t *testing.T) {
+	for _, percent := range []int64{60, 88, 99, 200} {
+		t.Run(fmt.Sprint(percent, "%"), func(t *testing.T) { findAGroupBeside(t, shortMemory/100*percent) })
+	}
+}
+
+// findAGroupBeside searches a FIFO queue while the deduplication IDs of another queue take so many bytes.
+func findAGroupBeside(t *testing.T, ids int64) {
 	withEvictions(t, func(t *testing.T, w *shortage) {
-		const ids = shortMemory / 100 * 88
 		w.create(1, queue.Settings{FIFO: true})
 		require.Equal(t, 2500, w.flood(1, 2500, queue.Send{Group: "locked"}))
 		require.Equal(t, 1, w.fill(1, 1, 10, queue.Send{Group: "free"}))

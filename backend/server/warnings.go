@@ -70,23 +70,25 @@ func (s *Server) describeMemory(effect string) string {
 }
 
 // checkDisk warns of queues that are near their shares. On a large disk that happens long before the disk is low, which
-// package replication reports.
+// package replication reports. Before the shares begin, a notice says so: a warning would hold up the upgrade.
 func (s *Server) checkDisk(report *budget.Report) {
 	const subject = "the largest queues"
 	s.largeQueues.Store(int64(len(report.Near)))
-	if s.replicas.Space().State != replication.SpaceFine || len(report.Near) == 0 {
-		s.host.Problems.Clear(health.DiskLow, subject)
-		return
-	}
-	effect := "refuse sends at their shares"
+	code, effect := health.DiskLow, "refuse sends at their shares"
 	if s.Level() < feature.DiskShares {
-		effect = "will " + effect + " once the upgrade is complete"
+		code, effect = health.LimitAhead, "will "+effect+" once the upgrade is complete"
+	} else {
+		s.host.Problems.Clear(health.LimitAhead, subject)
+	}
+	if s.replicas.Space().State != replication.SpaceFine || len(report.Near) == 0 {
+		s.host.Problems.Clear(code, subject)
+		return
 	}
 	percent := int64(0)
 	for _, share := range report.Near {
 		percent = max(percent, share.Held*100/max(1, share.Most))
 	}
-	s.host.Problems.Set(health.DiskLow, subject, fmt.Sprintf("the disk has room for %d MiB of messages, and a queue "+
+	s.host.Problems.Set(code, subject, fmt.Sprintf("the disk has room for %d MiB of messages, and a queue "+
 		"holds %d %% of its share. Queues %s%s", report.Room>>20, percent, effect, s.describeHolders(budget.OnDisk)))
 }
 

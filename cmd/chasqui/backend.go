@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 
 	"chasqui/backend"
@@ -18,6 +19,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/level"
 	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
@@ -162,6 +164,11 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 
 	vitals, busy := vitalsOf(replicas), cpu.NewUsage(p.host.Clock)
 	describe := func() metadata.HeartbeatInfo {
+		readers := managers()
+		if p.role == everyRole { // the other roles report the same problems
+			readers = slices.Concat(readers, hosts())
+		}
+		p.readersLevel.Store(int64(lowestLevel(p.client.Supports, readers)))
 		service.CheckMemory()
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
@@ -196,7 +203,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	}))
 	heartbeats := p.host.Tasks.Group()
 	p.atStop(heartbeats.Stop)
-	p.host.Problems.FollowLevel(service.Level)
+	p.followLevel(service.Level)
 	metadata.StartStoredReports(p.host, heartbeats, p.client, hosts, service.StoredReport, service.TakeCaps)
 	heartbeats.Go("heartbeats", func(ctx context.Context) {
 		err := registrar.Run(ctx)
@@ -212,6 +219,25 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	})
 	p.host.Log.Info("backend host serves", "address", self.Address)
 	return service, nil
+}
+
+// followLevel withholds notices until the cluster has their level, or all hosts that get the heartbeats know them.
+// These hosts leave out what an earlier program does not know. So a notice about the next level appears in time.
+func (p *process) followLevel(cluster func() int) {
+	p.host.Problems.FollowLevel(func() int { return max(cluster(), int(p.readersLevel.Load())) })
+}
+
+// lowestLevel returns the newest level that the programs at all addresses support, or 0 if a program is unknown.
+func lowestLevel(supports func(address string) (level.Range, bool), addresses []string) int {
+	lowest := level.Newest
+	for _, address := range addresses {
+		theirs, known := supports(address)
+		if !known {
+			return 0
+		}
+		lowest = min(lowest, theirs.Newest)
+	}
+	return lowest
 }
 
 // placements returns what a topology says about the replicas of the slots.

@@ -228,7 +228,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		return true, "knows " + cli.Count(len(cache.Slots()), "slot")
 	})
 	vitals := vitalsOf(nil)
-	p.host.Problems.FollowLevel(cache.Level)
+	p.followLevel(cache.Level)
 	announcer := metadata.NewAnnouncer(p.host, p.client, hosts, func() metadata.EdgeInfo {
 		served := metadata.Served{}
 		if cache.Level() >= feature.ServedReports {

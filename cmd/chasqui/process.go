@@ -36,14 +36,16 @@ type process struct {
 	role    string          // that others know it by: the only one, or everyRole
 	server  *rpc.Server
 	client  *rpc.Client
-	rpcAt   net.Listener
-	machine *cli.Machine     // see cli.Global
-	control string           // where other hosts reach the server
-	folder  *identity.Folder // nil without a data folder
-	started time.Time
-	failed  chan error                // receives why the process cannot go on
-	admin   *adminserver.Server       // shows the process; "dev" has one for all
-	logged  metrics.By[atomic.Uint64] // lines of the log, by level
+	// readersLevel is the level that all receivers of a backend host's heartbeats support, 0 if it is not known.
+	readersLevel atomic.Int64
+	rpcAt        net.Listener
+	machine      *cli.Machine     // see cli.Global
+	control      string           // where other hosts reach the server
+	folder       *identity.Folder // nil without a data folder
+	started      time.Time
+	failed       chan error                // receives why the process cannot go on
+	admin        *adminserver.Server       // shows the process; "dev" has one for all
+	logged       metrics.By[atomic.Uint64] // lines of the log, by level
 	// gap is what the metadata leader has last said about the copies on this machine.
 	gap atomic.Pointer[reportedGap]
 	// setup is for "chasqui check".

@@ -163,7 +163,8 @@ func harmOf(category health.Category) int {
 	switch category {
 	case health.CategoryDropped:
 		return harmLoss
-	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting:
+	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting,
+		health.CategoryUpgrade:
 		return harmNone
 	}
 	return harmOther

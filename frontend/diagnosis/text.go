@@ -43,6 +43,7 @@ var noticeHeadlines = map[health.Category]string{
 	health.CategoryFrontend: "A frontend leaves deliveries to others",
 	health.CategoryLayout:   "One failure can stop the service",
 	health.CategorySetting:  "A setting is out of date",
+	health.CategoryUpgrade:  "A queue may be refused after the upgrade",
 	health.CategoryIssuer:   "Tokens of an issuer cannot be checked",
 	health.CategoryPolicy:   "Rules of a policy do not apply",
 }

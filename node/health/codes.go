@@ -99,6 +99,8 @@ const (
 	CapReached Code = "cap-reached"
 	// CapNear: a queue or an account will soon reach its cap, or a queue or a subscription fills such an account.
 	CapNear Code = "cap-near"
+	// LimitAhead: a queue is near a limit that begins with the next level.
+	LimitAhead Code = "limit-ahead"
 	// SendsDeduplicated: nearly all sends to a queue or a topic repeat a deduplication ID.
 	SendsDeduplicated Code = "sends-deduplicated"
 	// TopicUnheard: nearly no message of a topic has a subscriber.
@@ -239,6 +241,7 @@ const (
 	CategoryFrontend                 // other frontends do the background work of a frontend
 	CategoryLayout                   // copies are too few, or too many are in one data center
 	CategorySetting                  // a setting of a host no longer fits the cluster
+	CategoryUpgrade                  // a limit begins with the next level
 )
 
 // kind has the properties that all problems with one code share.
@@ -363,6 +366,9 @@ var kinds = map[Code]kind{
 	CapNear: {severity: Notice, category: CategoryCap,
 		remedy: "Sends are refused at the cap. Consume or purge messages, repair or end a subscription that waits " +
 			"(chasqui topic show), or raise the cap (chasqui account set --help)."},
+	LimitAhead: {severity: Notice, category: CategoryUpgrade,
+		remedy: "Consume or purge messages, or enlarge the disk. To gain time, hold the level: see \"Levels\" in " +
+			"docs/upgrading.md."},
 	SendsDeduplicated: {severity: Notice, category: CategoryDropped,
 		remedy: "Give each message its own MessageDeduplicationId, and repeat an ID only in a retry. With " +
 			"ContentBasedDeduplication, messages with equal bodies need such IDs too."},

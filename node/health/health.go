@@ -98,8 +98,8 @@ func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	e.noted, e.keep = now, keep
 }
 
-// FollowLevel makes Problems omit harmless problems until all hosts know their codes. level returns the level of the
-// cluster, and must not block.
+// FollowLevel makes Problems omit harmless problems until the hosts that get them know their codes. level returns a
+// level that all these hosts support, and must not block.
 func (l *List) FollowLevel(level func() int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
