@@ -59,7 +59,7 @@ var excuses = []struct {
 	{FaultyPhase, rulePolls, "during the faults and for 10 s more, a request that was held back may take a message"},
 	{MovingPartitions, rulePolls, "partitions migrate or split in this run"},
 	{StoredGroups, rulePolls, "few messages of a FIFO queue are in memory, and a free group may be far behind"},
-	{LockedGroups, rulePolls, "a host with little memory has stopped its search for free groups within a minute"},
+	{LockedGroups, rulePolls, "locked groups have filled the queue's own allowance for a search within a minute"},
 	{StaleAddress, RuleSendsAgain, "a client has missed a move of the virtual IP"},
 	{LateRepair, RuleSendsAgain, "an operator still repairs a folder"},
 	{MetadataDown, RuleSendsAgain, "metadata hosts wait for a peer at their start"},

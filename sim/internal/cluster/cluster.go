@@ -44,7 +44,7 @@ type Cluster struct {
 	OperatorBusy bool
 	// AppliedLines counts the log lines about applied entries, which hosts write only for the checkers.
 	AppliedLines uint64
-	// SearchStops has, by FIFO queue, the times at which a host has said that it cannot search further for free groups.
+	// SearchStops has, by FIFO queue, the times at which a search for free groups has stopped for its own size.
 	SearchStops map[string][]time.Duration
 
 	log          func(at time.Duration, host string, p []byte)

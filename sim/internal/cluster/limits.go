@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"chasqui/sim/knobs"
@@ -49,6 +50,17 @@ func (c *Cluster) memoryVariables(m *Member) (env []string) {
 			"CHASQUI_OPEN_AHEAD=100ms") // the delays of the workload are a few seconds
 	}
 	return env
+}
+
+// searchesMax is among how many partitions the hosts of a seed may divide their allowance for searches.
+const searchesMax = 16
+
+// searchHadRoom reports whether the log says that a stopped search has filled its part of the allowance: a quarter of
+// the limit, whatever other queues hold. Releases, low levels and splits have no allowance, and count no headers.
+func (c *Cluster) searchHadRoom(fields map[string]string) bool {
+	headers, _ := strconv.Atoi(fields["headerBytes"])    // 0 if the field is missing
+	resident, _ := strconv.Atoi(fields["residentBytes"]) // the same
+	return headers == 0 || resident >= c.Scenario.Topology.MaxMemory<<20/4/searchesMax
 }
 
 // ShortensTrail reports whether the oldest audit records go. With shards, no rule can tell which ones are due.

@@ -50,7 +50,7 @@ func (c *Cluster) observe(m *Member, line string) {
 	for _, logged := range c.Hooks.Logged {
 		logged(m, fields)
 	}
-	if fields["msg"] == "message groups wait behind locked groups" {
+	if fields["msg"] == "message groups wait behind locked groups" && c.searchHadRoom(fields) {
 		c.SearchStops[fields["queue"]] = append(c.SearchStops[fields["queue"]], c.World.Now())
 	}
 	if fields["msg"] == "stops a replica whose state machine has failed" {
