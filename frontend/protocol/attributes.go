@@ -211,8 +211,7 @@ func onlyDigits(text string) bool {
 const InvalidCharacters = "Invalid characters found. Valid unicode characters are #x9 | #xA | #xD | #x20 to #xD7FF | " +
 	"#xE000 to #xFFFD | #x10000 to #x10FFFF"
 
-// plainWord reports whether all of eight bytes are ASCII and none is a control character. jsonReader.plain explains
-// how it works.
+// plainWord reports whether all of eight bytes are ASCII and none is a control character. It works like specials.
 func plainWord[T string | []byte](text T) bool {
 	var word [8]byte
 	copy(word[:], text)

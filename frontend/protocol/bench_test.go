@@ -2,7 +2,9 @@ package protocol
 
 import (
 	"bytes"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -96,4 +98,30 @@ func BenchmarkAppendReceiveMessage(b *testing.B) {
 		dst = JSON{}.AppendResponse(dst[:0], action, response, "")
 	}
 	b.ReportMetric(float64(b.N)*10/b.Elapsed().Seconds(), "messages/s")
+}
+
+// BenchmarkJSONBody reads and writes a body of 64 KiB that is JSON itself.
+func BenchmarkJSONBody(b *testing.B) {
+	var body []byte
+	random := rand.New(rand.NewPCG(1, 1))
+	for len(body) < 64<<10 {
+		body = fmt.Appendf(body, `{"id":%d,"sku":"A-%d","name":"%s","tags":["food","new"]},`, random.IntN(100_000),
+			random.IntN(2000), "Dark chocolate"[random.IntN(10):])
+	}
+	literal := appendJSONString(nil, body)
+	scratch := make([]byte, len(literal))
+	b.Run("unescape", func(b *testing.B) {
+		for b.Loop() {
+			copy(scratch, literal)
+			r := jsonReader{buf: scratch}
+			if len(r.text()) != len(body) {
+				b.Fatal(r.err)
+			}
+		}
+	})
+	b.Run("escape", func(b *testing.B) {
+		for b.Loop() {
+			scratch = appendJSONString(scratch[:0], body)
+		}
+	})
 }

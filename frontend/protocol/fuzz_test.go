@@ -6,8 +6,13 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
+	"math/bits"
+	"math/rand/v2"
 	"net/url"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -80,6 +85,52 @@ func FuzzString(f *testing.F) {
 		require.NoError(t, r.err)
 		require.Equal(t, text, own)
 	})
+}
+
+// escapePieces are what texts are made of, with everything at which a scan by words must stop or go on.
+var escapePieces = []string{
+	`\"`, `\"`, `\"`, `\\`, `\/`, `\b`, `\f`, `\n`, `\r`, `\t`, `\u00e9`, `\u0000`, `\ud83d\ude00`, "é", "\U0001F600",
+	"a", "!", "#", " ", "[", "]", "u", "n", "\x7f", "seven..", "nine bytes", // these are valid
+	`"`, `\`, `\x`, `\u12`, `\ud800`, "\x00", "\x02", "\x1f", "\n", "\xa2", "\xdc", "\xc3",
+}
+
+const validPieces = 26
+
+func TestTextsWithManyEscapesAgreeWithTheLibrary(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for range 20_000 {
+		literal := []byte{'"'}
+		for range random.IntN(60) {
+			most := validPieces
+			if random.IntN(20) == 0 {
+				most = len(escapePieces)
+			}
+			literal = append(literal, escapePieces[random.IntN(most)]...)
+		}
+		literal = append(literal, '"')
+		after := strings.Repeat(" ", random.IntN(12))
+		r := jsonReader{buf: []byte(string(literal) + after)}
+		var got, want string
+		r.readString(&got)
+		if r.end(); !jsontext.Value(literal).IsValid() {
+			require.Error(t, r.err, "%q", literal)
+			continue
+		}
+		require.NoError(t, errors.Join(r.err, json.Unmarshal(literal, &want)), "%q", literal)
+		require.Equal(t, want+after, got+string(r.buf[len(literal):]), "%q", literal)
+		require.NoError(t, json.Unmarshal(appendJSONString(nil, []byte(want)), &got))
+		require.Equal(t, want, got)
+	}
+}
+
+func TestSpecialsFindsTheFirstSpecialByte(t *testing.T) {
+	for pair := range uint64(1 << 16) {
+		word := binary.LittleEndian.AppendUint64(nil, 0x6161616161610000|pair)
+		want := slices.IndexFunc(append(word, 0), func(c byte) bool { return c < 0x20 || c == '"' || c == '\\' })
+		if got := bits.TrailingZeros64(specials(binary.LittleEndian.Uint64(word))) / 8; got != want {
+			t.Fatalf("%q: %d, not %d", word, got, want)
+		}
+	}
 }
 
 // FuzzStoredAttributes checks that reading the stored form never panics, and that attributes which were written are

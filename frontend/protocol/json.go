@@ -289,22 +289,26 @@ const (
 	highBits  = 0x8080808080808080
 )
 
+// specials looks for quotes, backslashes and control characters in eight bytes. The lowest bit of the result is in the
+// first such byte, and higher bits mean nothing. (x - 0x01...) & ^x & 0x80... finds the first zero in the same way.
+func specials(x uint64) uint64 {
+	// The mask makes a quote 0x20 and leaves control characters below it, so that one subtraction finds both.
+	low, slash := x^(0x02*everyByte), x^('\\'*everyByte)
+	return ((low - 0x21*everyByte) | (slash - everyByte)) &^ x & highBits
+}
+
 // plain returns the position of the first quote, backslash or control character from pos on, and whether all bytes
 // before it are ASCII. ascii may be false although the first byte that is not ASCII comes shortly after that
 // position.
 //
-// Most bytes of a request are in texts, so most of the time goes here. plain checks eight bytes at a time:
-// (x - 0x01...) & ^x & 0x80... has a bit set in the lowest byte of x that is zero.
+// Most bytes of a request are in texts, so most of the time goes here. plain checks eight bytes at a time.
 func (r *jsonReader) plain(pos int) (stop int, ascii bool) {
 	buf := r.buf
 	var seen uint64
 	for ; pos+8 <= len(buf); pos += 8 {
 		x := binary.LittleEndian.Uint64(buf[pos:])
 		seen |= x
-		quote := x ^ ('"' * everyByte)
-		slash := x ^ ('\\' * everyByte)
-		special := (x-0x20*everyByte)&^x | (quote-everyByte)&^quote | (slash-everyByte)&^slash
-		if special &= highBits; special != 0 {
+		if special := specials(x); special != 0 {
 			return pos + bits.TrailingZeros64(special)/8, seen&highBits == 0
 		}
 	}

@@ -2,6 +2,8 @@ package protocol
 
 import (
 	"encoding/base64"
+	"encoding/binary"
+	"math/bits"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -229,6 +231,7 @@ func (r *jsonReader) escapedText(start, pos int, ascii bool) []byte {
 		broken = broken || utf16.IsSurrogate(meaning)
 		write += utf8.EncodeRune(r.buf[write:], meaning)
 		pos += size
+		write, pos, ascii = unescapeWords(r.buf, write, pos, ascii)
 		stop, plainASCII := r.plain(pos)
 		write += copy(r.buf[write:], r.buf[pos:stop])
 		ascii = ascii && plainASCII
@@ -244,6 +247,38 @@ func (r *jsonReader) escapedText(start, pos int, ascii bool) []byte {
 	return []byte(notText)
 }
 
+// unescapeWords moves text from pos down to write, and returns the new positions and whether the text is still ASCII.
+// It stops near the end of buf, and at every special byte other than a short escape.
+//
+// A body that is JSON itself has an escape every few bytes, too often for a call of copy. So each step stores eight
+// bytes, and the next step overwrites the surplus. The surplus must not reach bytes that are unread.
+func unescapeWords(buf []byte, write, pos int, ascii bool) (int, int, bool) {
+	var seen uint64
+	for pos-write >= 8 && pos+9 <= len(buf) {
+		from, to := (*[9]byte)(buf[pos:]), (*[8]byte)(buf[write:])
+		x := binary.LittleEndian.Uint64(from[:])
+		binary.LittleEndian.PutUint64(to[:], x)
+		seen |= x
+		special := specials(x)
+		if special == 0 {
+			write, pos = write+8, pos+8
+			continue
+		}
+		n := bits.TrailingZeros64(special) >> 3 & 7
+		meaning := shortEscapes[from[n+1]]
+		if from[n] != '\\' || meaning == 0 {
+			write, pos = write+n, pos+n
+			break
+		}
+		to[n] = meaning
+		write, pos = write+n+1, pos+n+2
+	}
+	return write, pos, ascii && seen&highBits == 0
+}
+
+// shortEscapes has the character that a byte means after a backslash, or 0.
+var shortEscapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
+
 const malformedEscape = "The request body is not valid JSON: a text has a malformed escape."
 
 // escape reads the escape at the start of b. It returns its character and its length, which is 0 if the escape is
@@ -252,19 +287,8 @@ func escape(b []byte) (rune, int) {
 	if len(b) < 2 {
 		return 0, 0
 	}
-	switch c := b[1]; c {
-	case '"', '\\', '/':
-		return rune(c), 2
-	case 'b':
-		return '\b', 2
-	case 'f':
-		return '\f', 2
-	case 'n':
-		return '\n', 2
-	case 'r':
-		return '\r', 2
-	case 't':
-		return '\t', 2
+	if meaning := shortEscapes[b[1]]; meaning != 0 {
+		return rune(meaning), 2
 	}
 	first, ok := unicodeEscape(b)
 	if !ok {

@@ -208,41 +208,36 @@ func SequenceText(number uint64) string {
 	return string(appendSequence(make([]byte, 0, sequenceDigits), number))
 }
 
-// appendJSONString appends a JSON string literal. The value is valid UTF-8.
+// appendJSONString appends a JSON string literal. The value is valid UTF-8. Like unescapeWords, it stores eight bytes
+// in each step, and takes back the surplus.
 func appendJSONString[T string | []byte](dst []byte, value T) []byte {
 	dst = append(dst, '"')
-	for {
-		stop := firstSpecial(value)
-		dst = append(dst, value[:stop]...)
-		if stop == len(value) {
-			return append(dst, '"')
-		}
-		dst = appendEscape(dst, value[stop])
-		value = value[stop+1:]
-	}
-}
-
-// firstSpecial returns the position of the first byte that a JSON string literal must escape, or the length of value
-// if there is none. jsonReader.plain explains how it works.
-func firstSpecial[T string | []byte](value T) int {
 	pos := 0
-	for ; pos+8 <= len(value); pos += 8 {
+	for pos+8 <= len(value) {
 		var word [8]byte
 		copy(word[:], value[pos:pos+8])
 		x := binary.LittleEndian.Uint64(word[:])
-		quote := x ^ ('"' * everyByte)
-		slash := x ^ ('\\' * everyByte)
-		special := (x-0x20*everyByte)&^x | (quote-everyByte)&^quote | (slash-everyByte)&^slash
-		if special &= highBits; special != 0 {
-			return pos + bits.TrailingZeros64(special)/8
+		dst = binary.LittleEndian.AppendUint64(dst, x)
+		special := specials(x)
+		if special == 0 {
+			pos += 8
+			continue
+		}
+		n := bits.TrailingZeros64(special) >> 3 & 7
+		if dst, pos = dst[:len(dst)-8+n], pos+n+1; word[n] == '"' {
+			dst = append(dst, '\\', '"')
+		} else {
+			dst = appendEscape(dst, word[n])
 		}
 	}
 	for ; pos < len(value); pos++ {
 		if c := value[pos]; c < 0x20 || c == '"' || c == '\\' {
-			break
+			dst = appendEscape(dst, c)
+		} else {
+			dst = append(dst, c)
 		}
 	}
-	return pos
+	return append(dst, '"')
 }
 
 func appendEscape(dst []byte, c byte) []byte {

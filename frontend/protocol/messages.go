@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"bytes"
 	"io"
 	"time"
 )
@@ -225,6 +226,8 @@ func (r *ReceiveMessageResponse) SizeHint() int {
 	for i := range r.Messages {
 		m := &r.Messages[i]
 		size += 512 + len(m.Body) // with room for ids, the handle, and system attributes
+		// Without room for the usual escapes, the answer would be copied to a larger buffer.
+		size += bytes.Count(m.Body, []byte{'"'}) + bytes.Count(m.Body, []byte{'\n'})
 		for j := range m.Attributes {
 			size += 128 + len(m.Attributes[j].Value)
 		}
