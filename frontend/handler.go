@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -16,12 +15,6 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 )
-
-// pooledBytesMax bounds the size of a response buffer that is kept for reuse.
-const pooledBytesMax = 64 << 10
-
-// responseBuffer holds an encoded response. Buffers are pooled.
-type responseBuffer struct{ bytes []byte }
 
 // ServeHTTP answers one request. Errors and panics in it do not affect other requests.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -55,7 +48,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	codec = c.answerCodec(codec)
 	header["Content-Type"] = []string{codec.ContentType()}
-	b := s.responseBuffers.Get().(*responseBuffer)
+	var b *responseBuffer
 	conn, expected := connectionOf(r), 0
 	status := http.StatusOK
 	if failure == nil {
@@ -63,13 +56,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			expected = received.SizeHint()
 			conn.addResponseBytes(expected)
 		}
-		b.bytes = codec.AppendResponse(slices.Grow(b.bytes[:0], expected), action, response, requestID)
+		b = s.buffers.response(expected)
+		b.bytes = codec.AppendResponse(b.bytes, action, response, requestID)
 	} else {
 		fault := failure.Fault()
 		status = fault.Status
 		writeErrorHeaders(header, codec, &fault)
 		s.services.editErrorHeader(header)
-		b.bytes = codec.AppendFault(b.bytes[:0], &fault, requestID)
+		b = s.buffers.response(0)
+		b.bytes = codec.AppendFault(b.bytes, &fault, requestID)
 	}
 	conn.addResponseBytes(len(b.bytes) - expected)
 	s.recordRequest(r.Context(), &c, action, failure, err, len(b.bytes))
@@ -79,9 +74,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header["Content-Length"] = []string{strconv.Itoa(len(b.bytes))}
 	w.WriteHeader(status)
 	s.write(w, b.bytes)
-	if cap(b.bytes) <= pooledBytesMax {
-		s.responseBuffers.Put(b)
-	}
+	s.buffers.releaseResponse(b)
 }
 
 // serveNonAPI serves requests that are not API calls: health checks, browser requests, metrics scrapes, and the paths
@@ -236,11 +229,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	return action, response, err
 }
 
-// firstChunkBytes bounds the buffer for the first chunk of a body. Ten messages of 1 KiB fit, and are not copied again.
-const firstChunkBytes = 16 << 10
-
-// readBody reads a request's body. It allocates chunks, which grow up to transferChunkBytes, as bytes arrive. So an
-// incomplete body uses little more memory than the client has sent. A large request then waits for its turn.
+// readBody reads a request's body. A large request then waits for its turn.
 func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 	if r.ContentLength > protocol.BodyBytesMax {
 		return nil, errBodyTooLarge
@@ -250,20 +239,7 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		size = protocol.BodyBytesMax + 1
 	}
 	conn := connectionOf(r)
-	var pieces [][]byte
-	var err error
-	have := 0
-	for have < size && err == nil {
-		piece := make([]byte, min(size-have, max(firstChunkBytes, min(have, transferChunkBytes))))
-		n := 0
-		for n < len(piece) && err == nil {
-			var read int
-			read, err = r.Body.Read(piece[n:])
-			n += read
-		}
-		pieces = append(pieces, piece[:n])
-		have += n
-	}
+	pieces, have, err := s.buffers.read(r.Body, size)
 	switch {
 	case !conn.markRequestRead(): // the connection was evicted to free resources
 		return nil, errOverloaded
@@ -273,10 +249,8 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		return nil, errBodyTooSlow
 	case err != nil && !errors.Is(err, io.EOF), have < int(r.ContentLength):
 		return nil, errBodyUnreadable
-	case len(pieces) != 1:
-		pieces = [][]byte{slices.Concat(pieces...)}
 	}
-	body := pieces[0]
+	body := s.buffers.join(pieces)
 	names := func() (_, _, _ string) { return c.address(), c.claimedKeyID, r.URL.Path + guessQueue(body) }
 	if s.turnstile.Pass(r.Context(), have, names) != nil {
 		return nil, errOverloaded

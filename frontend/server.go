@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -113,8 +112,7 @@ type Server struct {
 	scrapes      atomic.Int64 // of queues, that are being answered
 	// draining says that this frontend is about to stop and should get no new requests.
 	draining atomic.Bool
-	// responseBuffers keeps the buffers of answers for reuse.
-	responseBuffers sync.Pool
+	buffers  buffers
 }
 
 // NewServer returns a server that is not yet listening.
@@ -149,7 +147,6 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	s.turnstile = bulkhead.NewTurnstile(host.Clock)
 	s.reach.WrongKeyring = func() bool { return s.identities != nil && s.identities.WrongKeyring() }
 	s.conns.BytesMax = config.MaxHeldBytes
-	s.responseBuffers.New = func() any { return new(responseBuffer) }
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The connections themselves
 	// limit the time for bodies and answers (connections.go).
 	s.http = &http.Server{
