@@ -41,7 +41,7 @@ type entry struct{ Title, File string }
 // menu is what each page begins with.
 var menu = []entry{
 	{"Start", "README.md"}, {"Tutorial", "docs/tutorial/README.md"}, {"Queues", "docs/queues.md"},
-	{"Topics", "docs/topics.md"}, {"Operate", "docs/cluster.md"},
+	{"Topics", "docs/topics.md"}, {"Operate", "docs/one-machine.md"},
 	{"Design", "DESIGN.md"}, {"Interview", "docs/design-interview.md"},
 	{"Lessons", lessonsFolder + "/index.html"}, {"Course", "docs/course.md"},
 	{"Limits", "docs/limits.md"},
