@@ -42,7 +42,11 @@ func (in *Installation) Find(ctx context.Context, place Place, again bool) (Stor
 		}
 		s.begun = known.Restored
 	}
-	return s.Find(ctx, place)
+	store, err := s.Find(ctx, place)
+	if errors.Is(err, ErrNotAuthentic) {
+		err = fmt.Errorf("%w. A cluster takes another keyring only at its first start, on empty data folders", err)
+	}
+	return store, err
 }
 
 // Find returns the newest good backup below a place, or the place itself if it has no dated backups.
@@ -58,14 +62,21 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 	if s.begun != 0 {
 		return s.findBegun(ctx, all)
 	}
+	if all, err = withoutEmptyClusters(ctx, all); err != nil {
+		return nil, err
+	}
 	clusters, err := s.rank(ctx, all)
 	if err != nil {
 		return nil, err
 	}
+	var foreign error
 	for i, good := range clusters {
 		for _, d := range good {
 			if err := verify(ctx, d, s.Reporter, s.Keys); isUnusable(err) {
 				s.Say(fmt.Sprintf("warning: %s is skipped: %v", d.name, err))
+				if errors.Is(err, ErrNotAuthentic) && foreign == nil {
+					foreign = fmt.Errorf("there is no good backup to restore. %s: %w", d.name, err)
+				}
 				continue
 			} else if err != nil { // an outage of the store must not bring back older data
 				return nil, fmt.Errorf("%s: %w", d.name, err)
@@ -76,6 +87,9 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 			}
 			return d, nil
 		}
+	}
+	if foreign != nil { // its full name would not help
+		return nil, foreign
 	}
 	return nil, fmt.Errorf("there is no good backup to restore. To restore a part of a backup, add its name, such as /%s",
 		all[0].name)
@@ -93,34 +107,41 @@ func (s Search) findBegun(ctx context.Context, all []dated) (Store, error) {
 	return nil, errors.New("--again continues with the backup that was restored here first, which is not in this place")
 }
 
-// rank returns the good backups of each cluster. The cluster with the newest backup comes first. Clusters without
-// queues count only if there are no others, because the replacement of a lost cluster makes backups before the restore.
-func (s Search) rank(ctx context.Context, all []dated) ([][]dated, error) {
-	good, used := map[uint64][]dated{}, map[uint64]bool{}
+// withoutEmptyClusters leaves out the clusters whose backups have no queues, unless there are no others. The
+// replacement of a lost cluster makes such backups before the restore. They must not hide even an incomplete backup.
+func withoutEmptyClusters(ctx context.Context, all []dated) ([]dated, error) {
+	used := map[uint64]bool{}
 	for _, d := range all {
-		stage, err := d.stage(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if stage == markIncomplete && good[d.cluster] == nil {
-			s.Say("warning: " + d.name + " is skipped: it is incomplete")
-		}
-		if stage != markGood {
+		if used[d.cluster] {
 			continue
 		}
-		if good[d.cluster] = append(good[d.cluster], d); !used[d.cluster] {
-			m, err := ReadManifest(ctx, d)
-			if err != nil && !isUnusable(err) {
-				return nil, fmt.Errorf("%s: %w", d.name, err)
-			}
-			used[d.cluster] = err != nil || m.Queues > 0
+		switch m, err := ReadManifest(ctx, d); {
+		case errors.Is(err, errNoManifest):
+		case err != nil && !isUnusable(err):
+			return nil, fmt.Errorf("%s: %w", d.name, err)
+		case err != nil || m.Queues > 0:
+			used[d.cluster] = true
 		}
 	}
-	clusters := slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) })
-	if slices.ContainsFunc(clusters, func(c []dated) bool { return used[c[0].cluster] }) {
-		clusters = slices.DeleteFunc(clusters, func(c []dated) bool { return !used[c[0].cluster] })
+	return slices.DeleteFunc(all, func(d dated) bool { return len(used) > 0 && !used[d.cluster] }), nil
+}
+
+// rank returns the good backups of each cluster. The cluster with the newest backup comes first.
+func (s Search) rank(ctx context.Context, all []dated) ([][]dated, error) {
+	good := map[uint64][]dated{}
+	for _, d := range all {
+		switch stage, err := d.stage(ctx); {
+		case err != nil:
+			return nil, err
+		case stage == markGood:
+			good[d.cluster] = append(good[d.cluster], d)
+		case stage == markIncomplete && good[d.cluster] == nil:
+			s.Say("warning: " + d.name + " is skipped: it is incomplete")
+		case stage == ManifestName && good[d.cluster] == nil:
+			s.Say("warning: " + d.name + " is skipped: it lacks the file " + markGood + ", so it may not have been checked")
+		}
 	}
-	return clusters, nil
+	return slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) }), nil
 }
 
 // verify reads all files of a backup, and returns the first fault.

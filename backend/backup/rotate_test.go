@@ -188,6 +188,7 @@ func TestANewClusterNeitherDeletesNorHidesTheBackupsOfTheLostOne(t *testing.T) {
 		stranger := shelf{newCluster(t, 1, 1).withRoot(), s.Rotation} // which has another keyring
 		stranger.good()
 		require.Contains(t, stranger.newest(false), "no good backup", "its own empty backup is no answer")
+		require.Regexp(t, lost+": the keyring has not signed .* only at its first start", stranger.newest(false))
 		stranger.create("orders")
 		foreign := stranger.good()
 		stranger.stop()
@@ -204,6 +205,28 @@ func TestANewClusterNeitherDeletesNorHidesTheBackupsOfTheLostOne(t *testing.T) {
 		require.Equal(t, lost, s.newest(true))
 		require.Equal(t, []string{"first"}, bodiesOf(s.drain("orders")))
 	})
+}
+
+func TestAnEmptyBackupDoesNotStandInForTheBackupsOfALostCluster(t *testing.T) {
+	for name, leave := range map[string]func(s shelf) string{
+		"incomplete": shelf.incomplete,
+		"copied without empty files": func(s shelf) string {
+			name := s.good()
+			require.NoError(s.t, s.Place.Below(name).Remove(s.t.Context(), markGood))
+			return name
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withShelf(t, 1, func(t *testing.T, s shelf) {
+				lost := leave(s)
+				s.stop()
+				s.cluster = s.another(1, 1)
+				s.good()
+				s.good()
+				require.Regexp(t, "no good backup.* /"+lost, s.newest(false))
+			})
+		})
+	}
 }
 
 func TestOnlyDamageLeadsToAnOlderBackup(t *testing.T) {
