@@ -79,6 +79,21 @@ func TestDatedBackupsInABucket(t *testing.T) {
 	require.Len(t, left.Contents, 4*3+3, "four backups, of which three have a mark")
 }
 
+// The data folder is the only place that the user of the package may write without further steps.
+func TestDatedBackupsStayOutOfTheDataFolder(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("data", 0o700))
+	require.NoError(t, os.Symlink("data", "link"))
+	require.NoError(t, os.Symlink(t.TempDir(), "data/elsewhere"))
+	const refusal = "would be lost with the data folder"
+	for _, flags := range []string{"data/backups --data data", "link/backups --data data", "data --data link"} {
+		require.Contains(t, runCommand(t, "backup --keep 1 "+flags), refusal, flags)
+	}
+	for _, place := range []string{"data-backups", "data/elsewhere/backups"} {
+		require.Contains(t, runCommand(t, "backup --keep 1 --data data "+place), "holds no cluster", place)
+	}
+}
+
 func TestWrongSettingsOfBackupsAreRefused(t *testing.T) {
 	const serve = "serve --data /d --hosts a,b,c "
 	for line, want := range map[string]string{

@@ -76,6 +76,11 @@ func checkRotation(prefix string, keep *int, every *time.Duration) error {
 
 // Run makes a backup.
 func (c *backupCommand) Run(g *cli.Global) error {
+	if c.Keep != nil {
+		if err := checkDatedPlace(c.To, c.Data); err != nil {
+			return cli.Misused("%w", err)
+		}
+	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
 			if c.Keep != nil {

@@ -39,6 +39,29 @@ func placeName(place string) (string, error) {
 	return filepath.Abs(place)
 }
 
+// checkDatedPlace returns an error if a place is malformed, or in the data folder of a cluster. data may be "".
+func checkDatedPlace(place, data string) error {
+	name, err := placeName(place)
+	if err != nil || data == "" || strings.HasPrefix(name, bucketPrefix) {
+		return err
+	}
+	if data, err = filepath.Abs(data); err != nil {
+		return err
+	}
+	if below, err := filepath.Rel(resolve(data), resolve(name)); err == nil && filepath.IsLocal(below) {
+		return fmt.Errorf("backups in %s would be lost with the data folder %s: name a place outside of it", place, data)
+	}
+	return nil
+}
+
+// resolve follows the links in an absolute path, whose last parts need not exist.
+func resolve(path string) string {
+	if parent := filepath.Dir(path); parent != path {
+		return followLinks(filepath.Join(resolve(parent), filepath.Base(path)))
+	}
+	return path
+}
+
 // openPlace returns where backups are, or where a new backup is to be.
 func openPlace(ctx context.Context, g *cli.Global, place string, use purpose, say func(string)) (backup.Place, error) {
 	place, err := placeName(place)

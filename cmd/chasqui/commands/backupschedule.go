@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -46,13 +45,8 @@ func (s *BackupSchedule) CheckBackups(data string) error {
 		}
 		return nil
 	}
-	place, err := placeName(s.BackupTo)
-	if err != nil {
+	if err := checkDatedPlace(s.BackupTo, data); err != nil {
 		return fmt.Errorf("--backup-to: %w", err)
-	}
-	if below, err := filepath.Rel(data, place); err == nil && filepath.IsLocal(below) {
-		return fmt.Errorf("--backup-to %s: the backups would be lost with the data folder: name a place outside of it",
-			s.BackupTo)
 	}
 	return checkRotation("--backup-", s.BackupKeep, s.BackupEvery)
 }
