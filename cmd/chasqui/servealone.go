@@ -92,6 +92,13 @@ func (m *allRoles) identifyAlone(host node.Host, owner identity.Identity) error 
 	if err := m.checkAlone(host, peers); err != nil {
 		return cli.Misconfigured("%w", err)
 	}
+	if m.hasPeers {
+		return nil
+	}
+	// No other host would notice that this one has forgotten everything.
+	if err := datadir.CheckJournalKept(host.Disk); err != nil {
+		return fmt.Errorf("data folder %s: %w", m.Data, err)
+	}
 	return nil
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -213,6 +214,61 @@ func TestOneMachineThatHasGrownNeverFoundsItsClusterAgain(t *testing.T) {
 		d.machine(machineA, join)
 		d.awaitStatus(survivesOne)
 		d.receiveFromAllModes("kept")
+	})
+}
+
+func TestOneMachineDoesNotGoOnWithoutItsJournal(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.alone(machineA)
+		d.sendToAllModes("kept")
+		d.stop(machineA)
+		journal := filepath.Join(machineA, "journal")
+		refuses := func() {
+			ctx, cancel := context.WithTimeout(d.Context(), drillStep)
+			defer cancel()
+			err := d.execute(ctx, d.lines[machineA], io.Discard, io.Discard)
+			require.ErrorContains(d, err, "This machine has the only copy")
+			require.Equal(d, cli.ExitDamaged, codeOf(err))
+		}
+		require.NoError(d, os.Rename(journal, "moved"))
+		refuses()
+		require.NoError(d, os.Mkdir(journal, 0o700))
+		d.write(filepath.Join(journal, "lock"), "") // as if the large files were deleted to make room
+		refuses()
+		require.NoError(d, os.RemoveAll(journal))
+		require.NoError(d, os.Rename("moved", journal))
+		d.restart(machineA, "")
+		d.awaitCommand("status")
+		d.receiveFromAllModes("kept")
+	})
+}
+
+// TestThePageOfOneMachineIsTrue types the commands of docs/one-machine.md.
+func TestThePageOfOneMachineIsTrue(t *testing.T) {
+	begin, restore := commandsBelow(t, "one-machine.md", "## Start it"), commandsBelow(t, "one-machine.md", "## If its")
+	runDrill(t, "", func(d *drill) {
+		follow := func(commands []string) {
+			for _, command := range commands {
+				command, _, _ = strings.Cut(command, "  #")
+				command = strings.NewReplacer("/var/lib/", "", "/mnt/", "", `"`, "'").Replace(strings.TrimSpace(command))
+				if strings.HasPrefix(command, "serve ") {
+					d.start(machineA, command+" --self "+machineA+" --slots 1"+smallJournal)
+					d.awaitCommand("status")
+				} else {
+					d.run(command)
+				}
+			}
+		}
+		d.write("passphrase.txt", "a passphrase")
+		follow(begin)
+		time.Sleep(drillStep)
+		d.run("backup backups --keep 7") // in place of the next day's backup
+		key := keyIn(d.run("context env"))
+		d.stop(machineA)
+		require.NoError(d, os.RemoveAll("chasqui"))
+		follow(restore)
+		require.Contains(d, d.run("msg peek orders"), "hello, world")
+		require.Contains(d, d.run("msg receive orders --access-key "+key[0]+" --secret-key "+key[1]), "hello, world")
 	})
 }
 

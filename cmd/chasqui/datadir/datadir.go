@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 
 	"chasqui/node"
@@ -53,3 +54,19 @@ func HoldsJournal(disk node.Disk) bool {
 	names, err := disk.List(".")
 	return err == nil && slices.Contains(names, Journal)
 }
+
+// CheckJournalKept returns node.ErrDamaged if a data folder has had a journal, and its files are gone. A folder gets
+// its level from an entry of its journal, so a crash during the first start does not count.
+func CheckJournalKept(disk node.Disk) error {
+	level, err := identity.ReadLevel(disk)
+	if err != nil || level == 1 {
+		return err
+	}
+	names, err := disk.List(Journal)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(names, isSegment) {
+		return fmt.Errorf("%w: the files in %s are gone. If they were moved, put them back", node.ErrDamaged, Journal)
+	}
+	return err
+}
+
+func isSegment(name string) bool { return path.Ext(name) == ".wal" }

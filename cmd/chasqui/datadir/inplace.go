@@ -23,7 +23,7 @@ func KeepInPlace(host node.Host) error {
 	}
 	names := identity.OverwrittenFiles()
 	for _, name := range segments {
-		if path.Ext(name) == ".wal" {
+		if isSegment(name) {
 			names = append(names, path.Join(Journal, name))
 		}
 	}
