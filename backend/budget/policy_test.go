@@ -199,15 +199,17 @@ func TestADeleteTakesNothingFromAnyQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drawModel(t)
 		m.fill(t, 130)
-		before, freed := m.decide(), &m.queues[rapid.IntRange(0, len(m.queues)-1).Draw(t, "queue")]
-		freed.Memory -= rapid.Int64Range(0, freed.Memory).Draw(t, "memory")
-		freed.Stored -= rapid.Int64Range(0, freed.Stored).Draw(t, "disk")
-		after := m.decide()
-		for _, q := range m.queues {
-			if before.Admit(Send, q.Queue, 1, alone) == "" {
-				require.Empty(t, after.Admit(Send, q.Queue, 1, alone), "%+v", q)
+		for i := range m.queues {
+			before, freed := m.decide(), &m.queues[i]
+			left := rapid.Int64Range(0, 99).Draw(t, "percent left")
+			freed.Memory, freed.Stored = freed.Memory*left/100, freed.Stored*left/100
+			after := m.decide()
+			for _, q := range m.queues {
+				if before.Admit(Send, q.Queue, 1, alone) == "" {
+					require.Empty(t, after.Admit(Send, q.Queue, 1, alone), "%+v", q)
+				}
+				require.False(t, before.Roomy(q.Queue, 1) && !after.Roomy(q.Queue, 1), "%+v must spill", q)
 			}
-			require.False(t, before.Roomy(q.Queue, 1) && !after.Roomy(q.Queue, 1), "%+v must spill", q)
 		}
 	})
 }
