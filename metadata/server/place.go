@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/metadata"
@@ -180,7 +181,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 	}
 	for _, step := range steps {
 		if step.Command != nil {
-			s.decide(ctx, step.Command, step.Text)
+			s.decide(ctx, step.Command, step.Text, s.describeChange(step.Command)...)
 		}
 	}
 	for range asked {
@@ -189,6 +190,26 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 			p.handed = handed // or a host with a broken link would use up every turn, and the others stay uneven
 		}
 	}
+}
+
+// describeChange returns the attributes of a log line that say where the replicas are before and after a change ends.
+func (s *Server) describeChange(command *catalog.Command) []any {
+	if command.Kind != catalog.KindSettleSlot {
+		return nil
+	}
+	hosts := func(all []catalog.Replica) string {
+		var ids []string
+		for _, r := range all {
+			ids = append(ids, r.HostID)
+		}
+		return strings.Join(ids, ",")
+	}
+	var before []catalog.Replica
+	if slots := s.view().slots; int(command.Change.Slot) < len(slots) { // the cell may have been removed
+		before = slots[command.Change.Slot].Replicas
+	}
+	return []any{"slot", command.Change.Slot, "hosts_before", hosts(before),
+		"hosts_after", hosts(command.Change.Replicas)}
 }
 
 // ask asks the leader of a slot to execute a step. It returns the step if that may have failed.
