@@ -50,7 +50,7 @@ func TestConfigCheckShowsAllMistakes(t *testing.T) {
 	}
 }
 
-func TestNoSettingRoundsAFraction(t *testing.T) {
+func TestNoSettingRoundsAFractionToZero(t *testing.T) {
 	parser, err := newParser(new(commandLine), nil)
 	require.NoError(t, err)
 	var flags []*kong.Flag
@@ -58,13 +58,13 @@ func TestNoSettingRoundsAFraction(t *testing.T) {
 	for _, flag := range flags {
 		if kind := flag.Target.Type().String(); strings.Contains(kind, "int") || strings.HasSuffix(kind, "Size") {
 			require.Error(t, tryValue(flag, 0.4), flag.Name)
-			require.Error(t, tryValue(flag, 2.5), flag.Name)
+			require.Error(t, tryValue(flag, 0.5), flag.Name)
 		}
 	}
 	_, err = parse(t, "up", "--config", writeConfig(t, "max-memory: 0.4"))
-	require.ErrorContains(t, err, `max-memory: "0.4" needs a unit`)
-	line, err := parse(t, "up", "--config", writeConfig(t, "{shards: 2.0, max-memory: 1e3, cooldown: 1.5}"))
-	require.NoError(t, err)
+	require.ErrorContains(t, err, "max-memory: 0.4 would be rounded to 0")
+	line, err := parse(t, "up", "--config", writeConfig(t, "{shards: 2.0, max-memory: 3975.5, cooldown: 1.5}"))
+	require.NoError(t, err, "releases take this file")
 	require.Equal(t, 2, line.Up.Shards)
 	require.Equal(t, 1500*time.Millisecond, line.Up.Cooldown)
 }

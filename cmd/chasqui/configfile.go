@@ -9,7 +9,6 @@ import (
 	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -180,8 +179,9 @@ func tryValue(flag *kong.Flag, value any) error {
 	if value == nil { // the name stands there alone
 		return nil
 	}
-	if number, ok := value.(float64); ok && number != math.Trunc(number) && isWholeNumber(flag.Target.Type()) {
-		value = strconv.FormatFloat(number, 'f', -1, 64) // a number would be rounded, and this text is refused
+	// A fraction is rounded, because templates calculate such values. But 0 often means that there is no limit.
+	if number, ok := value.(float64); ok && number != 0 && math.Abs(number) <= 0.5 && isWholeNumber(flag.Target.Type()) {
+		return fmt.Errorf("%v would be rounded to 0: write a whole number, or a size with its unit", number)
 	}
 	scan := kong.Scan().PushTyped(value, kong.FlagValueToken)
 	return flag.Mapper.Decode(&kong.DecodeContext{Value: flag.Value, Scan: scan}, reflect.New(flag.Target.Type()).Elem())

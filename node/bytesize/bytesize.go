@@ -42,7 +42,7 @@ func (s *Size) UnmarshalText(text []byte) error {
 		unit = abbreviations.Replace(unit)
 	}
 	factor, known := units[unit]
-	partOfAByte := factor == 1 && value != math.Trunc(value) // the unit was probably forgotten
+	partOfAByte := factor == 1 && value < 1000 && value != math.Trunc(value) // the unit was probably forgotten
 	if value *= factor; err != nil || !known || partOfAByte || value > Max || value > 0 && value < 1 {
 		return fmt.Errorf("%q is not a size: write 1000000, 500MB or 1.5GiB", text)
 	}

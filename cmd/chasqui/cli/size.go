@@ -21,7 +21,7 @@ func Sizes() kong.Option {
 		}
 		text, unit := fmt.Sprint(token.Value), bytesize.Size(1)
 		if number, ok := token.Value.(float64); ok { // from a configuration file
-			text = strconv.FormatFloat(number, 'f', -1, 64)
+			text = strconv.FormatFloat(number, 'f', 0, 64)
 		}
 		if ctx.Value.Tag.Has("mib") {
 			unit = 1 << 20
