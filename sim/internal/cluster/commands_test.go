@@ -17,7 +17,7 @@ import (
 
 // untyped says why no simulated operator types some commands. Each key is a regular expression.
 var untyped = map[string]string{
-	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|config check|` +
+	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|(config )?check|` +
 		`queue export|move status|msg tail|console`: "it changes nothing",
 	`context .*|host key|keyring create`: "it changes only files, which no running host has",
 	`exam`:                               "it needs real processes",
