@@ -21,6 +21,58 @@ type Placement struct {
 	harness.Base
 	// advised is true once the operator has followed the advice to remove a host.
 	advised bool
+	// crowded is true if a spare host has joined before the slots were assigned, and may have been taken for a founder.
+	crowded bool
+	// whole has the hosts of each slot when it last had all its replicas, by the slot's number.
+	whole map[string][]string
+}
+
+// Attach follows the managers' changes of slots.
+func (c *Placement) Attach() {
+	c.whole = map[string][]string{}
+	c.Cluster.Hooks.Logged = append(c.Cluster.Hooks.Logged, func(_ *cluster.Member, fields map[string]string) {
+		if fields["msg"] == "assigned the slots to backend hosts" {
+			c.crowded = c.crowded || slices.ContainsFunc(c.Cluster.Present(scenario.RoleBackend),
+				func(m *cluster.Member) bool { return m.Spec.Spare })
+		}
+		if after := fields["hosts_after"]; after != "" {
+			c.checkChange(fields["slot"], strings.Split(fields["hosts_before"], ","), strings.Split(after, ","))
+		}
+	})
+}
+
+// checkChange demands that a new replica gives its zone no majority that the zone did not have. A slot that lacks
+// replicas may get back the majority that it had with all of them.
+func (c *Placement) checkChange(slot string, before, after []string) {
+	if len(before) >= c.Scenario.Topology.ReplicaCount() {
+		c.whole[slot] = before
+	}
+	joins := slices.ContainsFunc(after, func(id string) bool { return !slices.Contains(before, id) })
+	if !joins || c.operatorRemoves() {
+		return
+	}
+	c.Checked[faults.RuleReplicas]++
+	if zone := c.majority(after); zone >= 0 && zone != c.majority(before) && zone != c.majority(c.whole[slot]) {
+		c.Violate(faults.RuleReplicas, fmt.Sprintf("no operator has asked for it, and zone-%d gets most replicas of "+
+			"slot %s, which goes from %s to %s", zone+1, slot, before, after))
+	}
+}
+
+// majority returns the zone that has more than half of some hosts, or -1.
+func (c *Placement) majority(ids []string) int {
+	inZone := map[int]int{}
+	for _, m := range c.Cluster.Resolve(ids) {
+		if inZone[m.Spec.Zone]++; 2*inZone[m.Spec.Zone] > len(ids) {
+			return m.Spec.Zone
+		}
+	}
+	return -1
+}
+
+// operatorRemoves reports whether an operator has removed a host, or is about to, and so accepts any majority.
+func (c *Placement) operatorRemoves() bool {
+	return c.advised || slices.ContainsFunc(c.Cluster.Members,
+		func(m *cluster.Member) bool { return m.Removing || m.Presence == cluster.Removed })
 }
 
 // Check has the operator look at the status until all replicas are in their places.
@@ -62,22 +114,27 @@ func (c *Placement) Check() error {
 	})
 }
 
-// checkMajorities demands that no zone has got most replicas of a slot, unless an operator has removed a host.
+// checkMajorities demands that no zone has most replicas of a slot, if the first hosts of its cell allow that. So it
+// also judges the first places of slots, which checkChange does not see.
 func (c *Placement) checkMajorities(said string) {
-	if c.Scenario.Topology.Zones < 3 || c.advised || c.Cluster.Versions.Release.Level > 0 ||
-		slices.ContainsFunc(c.Cluster.Members, func(m *cluster.Member) bool { return m.Removing }) {
+	if c.crowded || c.Cluster.Versions.Release.Level > 0 || c.operatorRemoves() {
 		return
 	}
 	status, _ := cluster.ReadPlacement(said)
 	for _, slot := range status.Slots {
-		inZone := map[int]int{}
-		for _, m := range c.Cluster.Resolve(slot.Hosts()) {
-			if inZone[m.Spec.Zone]++; !slot.Moving && len(slot.Replicas) > 1 && 2*inZone[m.Spec.Zone] > len(slot.Replicas) {
-				c.Violate(faults.RuleReplicas, fmt.Sprintf("no operator has asked for it, and most replicas of slot %d are "+
-					"in one zone: %s", slot.Slot, strings.Join(slot.Hosts(), ", ")))
-			}
+		ids := slot.Hosts()
+		if !slot.Moving && len(ids) > 1 && c.majority(ids) >= 0 && c.canSpread(c.Cluster.Member(ids[0]).Spec.Cell) {
+			c.Violate(faults.RuleReplicas, fmt.Sprintf("no operator has asked for it, and most replicas of slot %d are "+
+				"in one zone: %s", slot.Slot, strings.Join(ids, ", ")))
 		}
 	}
+}
+
+// canSpread reports whether the first hosts of a cell can hold a slot without a majority in one zone.
+func (c *Placement) canSpread(cell int) bool {
+	t := &c.Scenario.Topology
+	return cluster.CanSpread(slices.DeleteFunc(t.InCell(scenario.RoleBackend, cell),
+		func(h scenario.Host) bool { return h.Spare && !t.Alone() }), t.ReplicaCount())
 }
 
 // removeGone follows the advice of the status for a host that has lost its power for good. The cluster does not replace

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"time"
+
+	"chasqui/sim/scenario"
 )
 
 // SlotStatus is what the status says of replicas.
@@ -29,6 +31,17 @@ func (s *PlacedSlot) Hosts() (ids []string) {
 		ids = append(ids, replica.ID)
 	}
 	return ids
+}
+
+// CanSpread reports whether some hosts can hold the replicas of a slot without a majority in one zone.
+func CanSpread(hosts []scenario.Host, replicas int) bool {
+	inZone, room := map[int]int{}, 0
+	for _, h := range hosts {
+		if inZone[h.Zone]++; inZone[h.Zone] <= replicas/2 {
+			room++
+		}
+	}
+	return room >= replicas
 }
 
 // ReadPlacement reads the output of the status, which may have lines before the JSON. It reports whether there was a

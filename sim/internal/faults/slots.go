@@ -13,9 +13,6 @@ import (
 // growRetry is the pause before an operator repeats a command that has failed or was killed.
 const growRetry = time.Second
 
-// growHostsMin is how many backend hosts of a cell must be reachable for new slots (docs/cluster.md).
-const growHostsMin = 3
-
 func (effects) SlotsAdded() effect { return effect{begin: addSlots} }
 
 // addSlots has an operator give each cell more slots. The operator repeats the command until it succeeds, except for a
@@ -36,7 +33,7 @@ func addSlots(in *Injector, a *Active) bool {
 				if cluster.Succeeded(end) || leaves {
 					break
 				}
-				if !in.upgradeFor(end) && in.Clients.Drained() && in.healthyBackends(cell) < growHostsMin {
+				if !in.upgradeFor(end) && in.Clients.Drained() && in.lacksHosts(cell) {
 					in.cluster.Tell(nil, "operator", "too few backend hosts are left for more slots")
 					in.Excuse(outcome.TooFewHosts, a.At, in.World.Now(), true)
 					in.cluster.OperatorBusy = false
@@ -54,8 +51,10 @@ func addSlots(in *Injector, a *Active) bool {
 	return false
 }
 
-// healthyBackends counts the backend hosts of a cell that no active fault hits.
-func (in *Injector) healthyBackends(cell int) (count int) {
+// lacksHosts reports whether new slots must wait for the backend hosts that active faults hit (docs/cluster.md): the
+// others are too few, or a zone would get a majority.
+func (in *Injector) lacksHosts(cell int) bool {
+	var all, healthy []scenario.Host
 	for _, m := range in.cluster.Present(scenario.RoleBackend) {
 		hits := func(a *Active) bool {
 			side := a.Hosts
@@ -64,9 +63,13 @@ func (in *Injector) healthyBackends(cell int) (count int) {
 			}
 			return a.Kind != scenario.Lag && slices.Contains(side, m)
 		}
-		if m.Spec.Cell == cell && !m.Removing && !slices.ContainsFunc(in.Active, hits) {
-			count++
+		if m.Spec.Cell != cell || m.Removing {
+			continue
+		}
+		if all = append(all, m.Spec); !slices.ContainsFunc(in.Active, hits) {
+			healthy = append(healthy, m.Spec)
 		}
 	}
-	return count
+	replicas := in.Scenario.Topology.ReplicaCount()
+	return len(healthy) < replicas || cluster.CanSpread(all, replicas) && !cluster.CanSpread(healthy, replicas)
 }
