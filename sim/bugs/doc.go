@@ -48,6 +48,8 @@
 //
 // "Group: moments" marks bugs that need a second occurrence, or a feature in a particular state.
 //
+// "Group: layouts" marks bugs about zones, the tiebreaker, the growth of one machine, and which copies count.
+//
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions.
 //

@@ -48,6 +48,7 @@ const (
 	BrokenHosts      ExcuseName = "broken-hosts"
 	HiddenFault      ExcuseName = "hidden-fault"
 	TooFewHosts      ExcuseName = "too-few-hosts"
+	NeededTiebreaker ExcuseName = "needed-tiebreaker"
 )
 
 const rulePolls = string(linearizability.EmptyLongPoll)
@@ -75,6 +76,7 @@ var excuses = []struct {
 	{NoAblePusher, RuleDutiesMove, "no frontend reaches the application and all leaders"},
 	{HiddenLink, RuleLeaders, "a leader notices late that large packets or new connections fail"},
 	{MovedLeader, RuleLeaders, "the leader changes with the members of its group"},
+	{NeededTiebreaker, RuleLeaders, "a link or a host stays broken, so the tiebreaker may have to lead"},
 	{UnplacedReplicas, RuleCatchesUp, "hosts start, or groups change their members"},
 	{BrokenHosts, "hosts-ready", "a fault stays, or the host is damaged or being removed"},
 	{HiddenFault, "may-stop-true", "a fault stays that the command cannot see"},

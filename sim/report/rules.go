@@ -95,9 +95,10 @@ var ruleWords = map[string]string{
 	"hosts-ready":         "When the faults are over, each host must become ready again.",
 	"duties-move":         "A frontend that cannot push must leave its queues to another frontend within a minute.",
 	"majority-serves":     "Frontends that reach a healthy majority must serve within 10 seconds, and keep serving.",
-	"leaders-settle":      "A host that reaches the others and whose disk keeps up must lead, and leaders must not flap.",
-	"replicas-catch-up":   "When the faults are over, each replica must catch up, also without load.",
-	"level-rises":         "When all hosts have the later version, they must begin to use it.",
+	"leaders-settle": "A host that reaches the others and whose disk keeps up must lead, and leaders must not flap. " +
+		"A tiebreaker must hand over as soon as another machine can lead.",
+	"replicas-catch-up": "When the faults are over, each replica must catch up, also without load.",
+	"level-rises":       "When all hosts have the later version, they must begin to use it.",
 	"earlier-refused": "When the hosts use what only the later version knows, the earlier one must not " +
 		"take part any more.",
 	"old-folder-refused": "A backend with a data folder that another has replaced must not serve.",
@@ -109,15 +110,16 @@ var ruleWords = map[string]string{
 	"own-zone": "A balancer must send clients to a frontend of its own zone if that is well and " +
 		"has little to do.",
 	"drained-gets-nothing": "A frontend that has said that it is about to stop must get no new connections.",
-	"replicas-placed": "When backend hosts have come and gone, each slot must have three replicas in as many " +
-		"zones as possible, and none may move. A removed host must have none.",
+	"replicas-placed": "When backend hosts have come and gone, each slot must have all its replicas in as many " +
+		"zones as possible, and none may move. A removed host must have none. No automatic change may give a zone " +
+		"a majority that it did not have.",
 	"stopped-host-leads": "A backend host must lead no slot when an operator learns that it can be stopped.",
 	"miscounted": "A bill must have everything that clients know to be done, and nothing that they " +
 		"cannot have caused.",
 	"backed-up-once": "After a restoration each message must be there once that was acknowledged before the " +
 		"backup began and not deleted before it ended, and none that was deleted before.",
 	"canary": "Nothing that a producer puts into a message may be readable behind a frontend " +
-		"that seals messages.",
+		"that seals messages, and a tiebreaker must not get the keyring.",
 	"schedule-once": "A schedule must send one message for each time, and go on whatever happens to hosts.",
 	"no-storm":      "Hosts must not answer faults with a storm of attempts.",
 

@@ -126,6 +126,9 @@ func (f *facts) cluster() string {
 		text = fmt.Sprintf("The cluster: %s with all roles in %s; %s.", count(t.Metadata, "machine"), count(t.Zones, "zone"),
 			count(t.Slots, "slot"))
 	}
+	if t.Tiebreaker {
+		text += " The third machine is a tiebreaker."
+	}
 	if f.foreign() {
 		text = fmt.Sprintf("The service: %s.", count(max(1, len(f.servers())), "host"))
 	}

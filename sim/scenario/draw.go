@@ -49,14 +49,14 @@ func Draw(seed uint64) *Scenario {
 		return drawAlone(seed)
 	}
 	if IsSmall(seed) {
-		return drawSmall(seed)
+		return drawSmall(seed).endWithDataCenters()
 	}
 	if world.Stream(seed, "draw/releases").Float64() < releaseChance {
 		return drawRelease(seed)
 	}
 	topology := world.Stream(seed, "draw/topology")
 	return drawOn(seed, large, Topology{Balancers: 2, Frontends: 2,
-		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)}).sharpen(large)
+		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)}).sharpen(large).endWithDataCenters()
 }
 
 // drawOn draws a scenario for a cluster with the balancers, frontends, backends and slots of t.
@@ -293,7 +293,8 @@ func (d *drawer) versions() {
 		return
 	}
 	d.Versions = VersionNext
-	if d.random.IntN(2) == 0 && d.BackupEvery == 0 { // the backups of releases have known bugs
+	// The backups of releases have known bugs.
+	if d.random.IntN(2) == 0 && d.BackupEvery == 0 && !d.Topology.hasNewLayout() {
 		releases := slices.DeleteFunc(beside(), func(r Release) bool {
 			return d.Topology.Together && d.Topology.Cells > 1 && r.Level < serveCellsLevel
 		})

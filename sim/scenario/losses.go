@@ -46,7 +46,7 @@ func (s *Scenario) canLoseHosts() bool {
 	if s.Topology.Together {
 		return s.Topology.Shards == 0
 	}
-	return s.Topology.Backends >= 3
+	return s.Topology.Backends >= 3 && s.Topology.ReplicaCount() == usualReplicas
 }
 
 func (s *Scenario) canLoseCatalog() bool {
@@ -62,7 +62,8 @@ func (s *Scenario) canLoseDispensable() bool { return !slices.Contains(s.Kinds()
 
 // twoZones gives some seeds a layout in which one zone has most copies.
 func (d *drawer) twoZones() {
-	if d.random.IntN(3) == 0 && d.Topology.Zones == 3 && !slices.Contains(d.Kinds(), ZoneOutage) {
+	if d.random.IntN(3) == 0 && d.Topology.Zones == 3 && !d.Topology.Tiebreaker &&
+		!slices.Contains(d.Kinds(), ZoneOutage) {
 		d.Topology.Zones = 2
 	}
 }

@@ -208,6 +208,10 @@ var besidesFaults = map[string]Scenario{
 	"split-brain": {Workload: waiting()},
 	"stolen-key":  {Topology: Topology{Secured: true}},
 	"throttled":   {Topology: Topology{QueueRate: 8}},
+	"tiebreaker": {
+		Topology: Topology{Together: true, Tiebreaker: true, Consoles: 1}, Losses: []string{LossDispensable},
+		Liveness: &Liveness{Staying: []Fault{{Kind: CutOneWay, On: []string{"serve-2"}, And: []string{"serve-1"}}}},
+	},
 	"topics": {
 		Topology: Topology{SnapshotEntries: 100},
 		Workload: workload.Plan{Topics: []workload.Topic{

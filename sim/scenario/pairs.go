@@ -78,6 +78,12 @@ var apart = []struct {
 	{"outer-links", "lost-catalog host-removed metadata-replaced", "it needs machines of serve that join and stay"},
 	{"cut-pusher", "release next-version exchange", "pushes are judged with one version"},
 	{"lost-dispensable", "backlog-rot", "no scan of a run finds rot that is in every copy"},
+	{"tiebreaker", "virtual-ips stale-vip no-peer", "machines that share a virtual IP are in one zone"},
+	{"tiebreaker", "lost-catalog", "the product refuses to go on without two of its first three machines"},
+	{"five-replicas uneven-zones", "serve tiebreaker outer-links", "they are drawn for hosts with single roles"},
+	{"five-replicas", "cells cell-removed lost-cell", "further cells have three backend hosts"},
+	{"five-replicas", "lost-hosts", "five replicas survive the loss of two hosts"},
+	{"release", "tiebreaker five-replicas", "releases lack it, or have known bugs in it"},
 	{"release", "next-version", "a run has two versions, and one is the present program"},
 }
 

@@ -62,7 +62,9 @@ type Topology struct {
 	// Together has the cluster founded by as many hosts as Metadata says, each with all roles in one process. Balancers,
 	// Frontends and Backends count for nothing then. Spares and the hosts of further cells have all roles but metadata.
 	Together bool `json:"together,omitempty"`
-	Zones    int  `json:"zones"`
+	// Tiebreaker lets the third of these founders run with --tiebreaker.
+	Tiebreaker bool `json:"tiebreaker,omitempty"`
+	Zones      int  `json:"zones"`
 	// Placed puts hosts into other zones than their usual ones, as in "backend-2=0 backend-3=0". Zones count from 0.
 	Placed string `json:"placed,omitempty"`
 	// Replicas is how many hosts hold each slot; 0 is the product's default.
@@ -110,6 +112,8 @@ type Host struct {
 	Cell int
 	// Later is set for a host of RoleServe that is no metadata host.
 	Later bool
+	// Tiebreaker is set for a host of RoleServe that is no frontend and no balancer.
+	Tiebreaker bool
 }
 
 // cellBackends is the number of backend hosts, and of managers, of each cell but the first.
@@ -129,7 +133,7 @@ func (p Host) Has(role string) bool {
 		return p.Role == role
 	}
 	return role == RoleMetadata && !p.Later || role == RoleManager && p.Cell > 0 ||
-		slices.Contains([]string{RoleServe, RoleBackend, RoleFrontend, RoleBalancer}, role)
+		role == RoleServe || role == RoleBackend || (role == RoleFrontend || role == RoleBalancer) && !p.Tiebreaker
 }
 
 // Joins reports whether the host joins with a token, and has no key before.
@@ -207,6 +211,7 @@ func (t *Topology) Hosts() []Host {
 			all = append(all, Host{
 				Role: group.role, Name: name, Zone: zone, Cell: group.cell,
 				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1), Spare: i >= group.count-group.spares, Later: group.later,
+				Tiebreaker: t.Tiebreaker && kind == 0 && i == group.count-1,
 			})
 		}
 	}

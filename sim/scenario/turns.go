@@ -197,6 +197,7 @@ func (d *drawer) stopLeaders() {
 func (d *drawer) replaceAmongMany() {
 	t := &d.Topology
 	t.Backends, t.Spares, t.Slots, t.Zones, d.FaultyPhase = 6, 0, 4+d.random.IntN(2), 3, replacedPhase
+	t.Placed = ""
 	gone := Fault{At: firstFault, Kind: HostRemoved, On: []string{d.pick(RoleBackend)}}
 	if d.random.IntN(2) == 0 {
 		t.Spares, gone.Kind, gone.Stays = 1, Power, true

@@ -29,7 +29,7 @@ func (c *Canary) listenForCanary(m *cluster.Member) cluster.Tap {
 	heard := false
 	return func(from *world.Host, p []byte) {
 		// The frontend of "chasqui serve" gets messages from outside, and from the balancer beside it.
-		if m.Spec.Role == scenario.RoleServe && from != nil &&
+		if m.Spec.Has(scenario.RoleFrontend) && from != nil &&
 			(from == m.Host || !c.Cluster.Member(from.Name()).Spec.Serves()) {
 			return
 		}

@@ -17,6 +17,9 @@ import (
 // service.
 const KeyringName, keyTokenName = "keyring", "vault-token"
 
+// KeyringHeader is the first line of each keyring.
+const KeyringHeader = "chasqui keyring 1\n"
+
 // Files makes the keys and settings that an operator puts on hosts.
 type Files struct {
 	*kernel.Run
@@ -40,7 +43,7 @@ func (f *Files) DrawKeyring(name string) []byte {
 	for i := range key {
 		key[i] = byte(secrets.Uint32())
 	}
-	return []byte("chasqui keyring 1\n" + base64.StdEncoding.EncodeToString(key) + "\n")
+	return []byte(KeyringHeader + base64.StdEncoding.EncodeToString(key) + "\n")
 }
 
 // GiveKeyring replaces the keyring of all frontends.

@@ -47,13 +47,16 @@ func (c *Cluster) serveLine(m *Member) []string {
 	if t.Alone() && m.Index == 0 {
 		args[2], args[3] = "--alone", "--self="+m.Spec.Name
 	}
+	if m.Spec.Tiebreaker {
+		args = append(args, "--tiebreaker")
+	}
 	if cell := m.Spec.Cell; cell > 0 {
 		args = append(args, "--cell="+scenario.CellName(cell)+"="+strings.Join(firstMachines(t, cell), ","))
 	}
 	if !t.Protected {
 		args = append(args, "--auth=off", "--allow-anyone")
 	}
-	if c.Files.providesKeyring() {
+	if c.Files.providesKeyring() && !m.Spec.Tiebreaker {
 		args = append(args, "--keyring=/data/"+c.Files.setting(KeyringName))
 	}
 	// Released versions need the flag on a spare machine too, although it has a new token.

@@ -128,8 +128,10 @@ func (c *Cluster) boot(m *Member) {
 		env = append(env, "CHASQUI_PUSH_ALLOW="+allowed) // the previous version may not know the flag
 		if c.Scenario.Workload.Network.NeedsKey() {
 			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath+
-				","+workload.TrialKeyName+"=http://"+application.IP+workload.TrialKeyPath,
-				"CHASQUI_KMS_TOKEN=/data/"+c.Files.setting(keyTokenName))
+				","+workload.TrialKeyName+"=http://"+application.IP+workload.TrialKeyPath)
+		}
+		if c.Scenario.Workload.Network.NeedsKey() && !m.Spec.Tiebreaker { // which refuses settings with secrets
+			env = append(env, "CHASQUI_KMS_TOKEN=/data/"+c.Files.setting(keyTokenName))
 		}
 	}
 	env = append(env, c.memoryVariables(m)...)

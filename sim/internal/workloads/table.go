@@ -40,6 +40,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 		// Each finale leaves the cluster to the next.
 		&Calm{Base: b.Own()},
 		live,
+		&checkers.Tiebreaker{Base: b.Own()},
 		&shortage.Shortage{Base: b.Own(), Heal: live.Heal, AwaitReplicas: live.AwaitReplicas},
 		backups,
 		&Renewal{Base: b.Own(), backups: backups},

@@ -192,7 +192,10 @@ func (l *Liveness) checkLeader(group string, leader *cluster.Member, earlier []r
 	if slices.ContainsFunc(earlier, func(r reign) bool { return r.host == leader }) {
 		return fmt.Errorf("%s is elected again, after %s", leader.Spec.Name, before.Spec.Name)
 	}
-	evens := isShard(group) || isSlot(group) && l.slotsLed(before)+1 >= l.slotsLed(leader)
+	evens := !leader.Spec.Tiebreaker && (isShard(group) || isSlot(group) && l.slotsLed(before)+1 >= l.slotsLed(leader))
+	if before.Spec.Tiebreaker { // it leads only until another host is as fit
+		return faults.checkLeader(leader, l.groups[group])
+	}
 	page, err := l.Cluster.Scrape(leader)
 	if err != nil {
 		return fmt.Errorf("%s takes the lead, and cannot be reached: %w", leader.Spec.Name, err)

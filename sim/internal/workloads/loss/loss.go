@@ -212,14 +212,15 @@ func (l *loss) until(command ...string) (said string) {
 	}
 }
 
-// look reads the status, and reports whether each slot has three replicas on hosts that run.
+// look reads the status, and reports whether each slot has all its replicas on hosts that run.
 func (l *loss) look() (status lossStatus, placed bool) {
 	if !cluster.DecodeOutput(l.do("status", "--output=json").Said, &status) || len(status.Slots) == 0 {
 		return status, false
 	}
 	isOff := func(id string) bool { return !l.Cluster.Member(id).Host.Running() }
 	for _, slot := range status.Slots {
-		if hosts := slot.Hosts(); len(hosts) != 3 || slices.ContainsFunc(hosts, isOff) {
+		if hosts := slot.Hosts(); len(hosts) != l.Scenario.Topology.ReplicaCount() ||
+			slices.ContainsFunc(hosts, isOff) {
 			l.waits = fmt.Sprintf("slot %d, which has replicas on %s: %s", slot.Slot, hosts, status.Placement)
 			return status, false
 		}
