@@ -55,8 +55,9 @@ func Draw(seed uint64) *Scenario {
 		return drawRelease(seed)
 	}
 	topology := world.Stream(seed, "draw/topology")
-	return drawOn(seed, large, Topology{Balancers: 2, Frontends: 2,
-		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)}).sharpen(large).endWithDataCenters()
+	drawn := drawOn(seed, large, Topology{Balancers: 2, Frontends: 2,
+		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)})
+	return drawn.sharpen(large).endWithDataCenters()
 }
 
 // drawOn draws a scenario for a cluster with the balancers, frontends, backends and slots of t.
