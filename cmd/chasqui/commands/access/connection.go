@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -38,7 +39,7 @@ type Connection struct {
 // Connect returns a client for requests that may wait for messages.
 func (s *Service) Connect(wait time.Duration) *Connection {
 	credentials := aws.Credentials{AccessKeyID: s.AccessKey, SecretAccessKey: s.SecretKey, SessionToken: s.SessionToken}
-	client := &http.Client{Timeout: s.Timeout + wait}
+	client := sdkClient{&http.Client{Timeout: s.Timeout + wait}}
 	if s.Transport != nil {
 		client.Transport = s.Transport
 	}
@@ -50,6 +51,19 @@ func (s *Service) Connect(wait time.Duration) *Connection {
 		}),
 		Topics: s.connectTopics(keys, client),
 	}
+}
+
+// sdkClient hides the method WriteTo of the SDK's bodies. The SDK closes a body when the answer begins, and WriteTo then
+// fails with io.EOF. If net/http still looks for the end of that body, it closes the connection in the middle of the
+// answer. The SDK would repeat the request, and the messages of the first answer would stay in flight unseen.
+type sdkClient struct{ *http.Client }
+
+// Do implements aws.HTTPClient.
+func (c sdkClient) Do(r *http.Request) (*http.Response, error) {
+	if _, ok := r.Body.(io.WriterTo); ok && r.Body != http.NoBody {
+		r.Body = struct{ io.ReadCloser }{r.Body}
+	}
+	return c.Client.Do(r)
 }
 
 // CallerAccount returns the account of the access key, or "" if the endpoint does not also answer for STS as chasqui's

@@ -72,3 +72,21 @@ func TestACommandSoonGivesUpAMachineThatIsOff(t *testing.T) {
 		})
 	}
 }
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// net/http may look for the end of a request after the answer has begun. It closes the connection if that fails.
+func TestABodyEndsWithoutAnErrorAfterTheAnswer(t *testing.T) {
+	var body io.Reader
+	c := (&Service{Endpoint: "http://a:1", Region: "r", AccessKey: "k", SecretKey: "s"}).Connect(0)
+	c.Options().HTTPClient.(sdkClient).Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+		body = r.Body
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+	})
+	_, err := c.ListQueues(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = io.Copy(io.Discard, body)
+	require.NoError(t, err)
+}

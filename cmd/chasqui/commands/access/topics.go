@@ -1,13 +1,11 @@
 package access
 
 import (
-	"net/http"
-
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 )
 
-func (s *Service) connectTopics(keys aws.CredentialsProvider, client *http.Client) *sns.Client {
+func (s *Service) connectTopics(keys aws.CredentialsProvider, client aws.HTTPClient) *sns.Client {
 	endpoint := EndpointOfTopics(s.Endpoint)
 	return sns.New(sns.Options{
 		BaseEndpoint: &endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
