@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -180,6 +181,9 @@ func (r *Rotation) deleteOldest(ctx context.Context, older []dated, mark string,
 			if err = d.removeFrom(ctx, r.Place); err == nil {
 				done.Deleted = append(done.Deleted, d.name)
 			}
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w. If another user made %s, change its owner", err, d.name)
 		}
 		if err != nil && done.Undeleted == nil {
 			done.Undeleted = fmt.Errorf("the backup was made, but old backups are left in %s: %w", r.Name, err)
