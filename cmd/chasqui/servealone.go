@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,7 +49,27 @@ func (c *serveCommand) validateAlone() error {
 	case c.FoundLevel != 0 && c.FoundLevel < feature.Newcomers:
 		return fmt.Errorf("--found-level %d: --alone needs level %d", c.FoundLevel, feature.Newcomers)
 	}
-	return c.validateFirstMachine()
+	return cmp.Or(c.validateFirstMachine(), c.validatePorts())
+}
+
+// validatePorts refuses addresses on which a single machine could never listen together.
+func (c *serveCommand) validatePorts() error {
+	flags, addresses := []string{"--listen", "--cluster", "--admin"}, []string{c.Listen, c.Cluster, c.Admin}
+	for i, address := range addresses {
+		host, port, _ := net.SplitHostPort(address) // other checks refuse a malformed address
+		if number, err := strconv.Atoi(port); err != nil || number == 0 {
+			continue
+		} else if number < 0 || number > math.MaxUint16 {
+			return fmt.Errorf("%s %s: a port is between 1 and %d", flags[i], address, math.MaxUint16)
+		}
+		for j, other := range addresses[:i] {
+			otherHost, otherPort, _ := net.SplitHostPort(other)
+			if port == otherPort && (host == otherHost || cli.IsEveryAddress(host) || cli.IsEveryAddress(otherHost)) {
+				return fmt.Errorf("%s %s and %s %s need different ports", flags[j], other, flags[i], address)
+			}
+		}
+	}
+	return nil
 }
 
 // validateFirstMachine refuses the flags that a machine never has if it begins alone.

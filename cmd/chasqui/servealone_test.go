@@ -164,8 +164,10 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		d.refuses(machineA, firstLine("--alone --self "+formerName), "the other hosts know it as "+machineA)
 		require.NoError(d, os.RemoveAll(machineA))
 		d.Setenv("CHASQUI_DATA", machineB)
+		require.ErrorContains(d, d.execute(d.Context(), "host revoke "+machineA, io.Discard, io.Discard),
+			"has the ID "+formerName)
 		d.run("host revoke " + formerName)
-		d.machine(machineA, "--join "+d.run("host invite "+machineA+" --role metadata+all"))
+		d.machine(machineA, "--join "+d.run("host invite "+machineA+" --role all"))
 		time.Sleep(drillStep)
 		d.run("host remove " + formerName + " --wait 5m")
 		d.awaitStatus(survivesOne)
@@ -285,6 +287,9 @@ func TestOneMachineRefusesContradictorySettings(t *testing.T) {
 		"--alone --self a --auth off": "--allow-anyone",
 
 		"--alone --self a --keyring missing": "missing",
+		"--alone --listen :9350":             "--listen :9350 and --cluster :9350 need different ports",
+		"--alone --admin 127.0.0.1:9324":     "need different ports",
+		"--alone --listen 127.0.0.1:99999":   "a port is between 1 and 65535",
 	} {
 		data := t.TempDir()
 		err := run(append([]string{"serve", "--data", data}, strings.Fields(flags)...), io.Discard, io.Discard, nil)

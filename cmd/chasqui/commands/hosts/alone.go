@@ -30,6 +30,34 @@ func singleMachine(status *metadata.Status, keys *metadata.HostKeys) *catalog.Ho
 	return keys.Keys[at]
 }
 
+// A machine that began alone keeps its first name as its ID. So its ID and its name in the network may differ.
+
+// nameOf returns the name in the network of an address.
+func nameOf(address string) string {
+	name, _, _ := net.SplitHostPort(address) // "" for operators
+	return name
+}
+
+// hintAtID returns a clause with the ID of the metadata host that has a name in the network, or "".
+func hintAtID(keys []*catalog.HostKey, name string) string {
+	for _, k := range keys {
+		if k.Role == secure.FounderRoles && k.ID != name && nameOf(k.Address) == name {
+			return ": the machine with this name has the ID " + k.ID
+		}
+	}
+	return ""
+}
+
+// predecessor returns the ID of a metadata host that is still registered with an address, or "".
+func predecessor(status *metadata.Status, address string) string {
+	for i := range status.Backends {
+		if host := &status.Backends[i].Host; host.Address == address && status.IsMetadataHost(host.ID) {
+			return host.ID
+		}
+	}
+	return ""
+}
+
 // completeNewcomer makes the invited machine a metadata host, unless two have joined the first machine already.
 // Invitations do not count: they may have a wrong name.
 func (c *inviteCommand) completeNewcomer(first *catalog.HostKey, keys *metadata.HostKeys) error {

@@ -185,6 +185,10 @@ func (c *inviteCommand) rolesOfMachine(status *metadata.Status, keys *metadata.H
 	// If enough metadata hosts were left, the lost one has no vote any more. It is registered until it is removed.
 	wasMetadata := lastRole(keys.Former, c.ID) == secure.FounderRoles && isRegistered(status, c.ID) &&
 		metadataHostJoins(status) == nil
+	if lost := predecessor(status, c.Address); lost != "" && lost != c.ID {
+		wasMetadata = metadataHostJoins(status) == nil
+		c.note = fmt.Sprintf("When the new machine is ready, run: chasqui host remove %s\n", lost)
+	}
 	switch {
 	case c.isTiebreaker(status, keys):
 		return secure.TiebreakerRoles, tiebreakerJoins(c.ID, status, keys)
@@ -333,7 +337,9 @@ func (c *revokeCommand) revoke(ctx context.Context, g *cli.Global, admin *access
 	err = admin.Client.Revoke(ctx, c.ID, c.Key)
 	repeated := errors.Is(err, metadata.ErrNoSuchIdentity) &&
 		slices.ContainsFunc(keys.Former, func(k *catalog.HostKey) bool { return k.ID == c.ID })
-	if err != nil && !repeated {
+	if errors.Is(err, metadata.ErrNoSuchIdentity) && !repeated && c.ID != "" {
+		return fmt.Errorf("%w%s", err, hintAtID(keys.Keys, c.ID))
+	} else if err != nil && !repeated {
 		return err
 	}
 	if _, err := fmt.Fprintf(g.Stdout, "revoked %s%s\n", c.ID, c.Key); err != nil {
@@ -344,7 +350,13 @@ func (c *revokeCommand) revoke(ctx context.Context, g *cli.Global, admin *access
 	if role == "" {
 		return nil
 	}
+	name := c.ID
+	for _, k := range keys.Keys {
+		if k.ID == c.ID && k.Fingerprint != "" {
+			name = nameOf(k.Address)
+		}
+	}
 	_, err = fmt.Fprintf(g.Stderr,
-		"%s was a metadata host. To have as many as before: chasqui host invite %[1]s --role %s\n", c.ID, role)
+		"%s was a metadata host. To have as many as before: chasqui host invite %s --role %s\n", c.ID, name, role)
 	return err
 }
