@@ -25,7 +25,7 @@ const (
 type Tiebreaker struct {
 	harness.Base
 	host *cluster.Member // nil without a tiebreaker
-	led  []string        // the groups that it has ever led
+	led  []string        // a group for each term in which it has led
 }
 
 // Attach watches the disk and the log of the tiebreaker.
@@ -33,7 +33,7 @@ func (c *Tiebreaker) Attach() {
 	hooks := &c.Cluster.Hooks
 	hooks.Taps = append(hooks.Taps, c.listenForKeyring)
 	hooks.Logged = append(hooks.Logged, func(m *cluster.Member, fields map[string]string) {
-		if m == c.host && fields["msg"] == "leads" && !slices.Contains(c.led, fields["group"]) {
+		if m == c.host && fields["msg"] == "leads" {
 			c.led = append(c.led, fields["group"])
 		}
 	})
@@ -72,10 +72,10 @@ func (c *Tiebreaker) Finale() error {
 	if err != nil || c.leads() != "" || c.Scenario.Yields { // a stalled leader may lose an election at any time
 		return err
 	}
-	err = c.World.Run(c.World.Now()+relievedFor, func() bool { return c.leads() != "" })
-	if group := c.leads(); group != "" {
+	before := len(c.led)
+	if err = c.Pass(relievedFor); len(c.led) > before {
 		c.Violate(outcome.RuleLeaders, fmt.Sprintf("the tiebreaker %s takes the lead of %s without a reason",
-			c.host.Spec.Name, group))
+			c.host.Spec.Name, c.led[before]))
 	}
 	return err
 }
