@@ -38,7 +38,7 @@ var exceptions = map[exception]string{
 	{"cmd/chasqui/console.go", "os.Stat"}: "the pages lie beside the program, and a simulated one has " +
 		"none",
 	{"cmd/chasqui/console.go", "os.DirFS"}: "as above",
-	{"cmd/chasqui/commands/bucket_real.go",
+	{"cmd/chasqui/cli/host_real.go",
 		"path/filepath.EvalSymlinks"}: "a simulated disk has no links, and its program has a file of its own",
 	{"cmd/chasqui/cli/signals_unix.go",
 		"time.AfterFunc"}: "signals come from the real machine, and simulated ones have a file of their own",

@@ -60,7 +60,7 @@ func TestAKeyringThatIsPutBackIsNoticed(t *testing.T) {
 		require.NoError(t, err)
 		m := &allRoles{
 			serveCommand: &serveCommand{Data: data, Hosts: []string{"a", "b", "c"}, Cluster: ":9350"}, id: "a",
-			process: &process{host: host, client: client, network: secure.New(host, key, nil)},
+			name: "a", process: &process{host: host, client: client, network: secure.New(host, key, nil)},
 		}
 		found := make(chan error, 1)
 		go func() {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
+	"path/filepath"
 	"time"
 
 	"chasqui/node"
@@ -75,4 +76,13 @@ func newHost(g *Global, o real.Options) (node.Host, error) {
 		g.Machine.Adapt(&host)
 	}
 	return host, nil
+}
+
+// FollowLinks returns where a path leads, because a node.Disk follows no link out of its own folder. A
+// path that leads nowhere stays as it is.
+func FollowLinks(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	return path
 }

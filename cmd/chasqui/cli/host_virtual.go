@@ -101,3 +101,6 @@ func Queued(stream io.Writer) io.Writer { return stream }
 
 // Flush does nothing.
 func Flush(io.Writer) {}
+
+// FollowLinks returns the path: a simulated disk has no links.
+func FollowLinks(path string) string { return path }

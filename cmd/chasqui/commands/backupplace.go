@@ -57,7 +57,7 @@ func checkDatedPlace(place, data string) error {
 // resolve follows the links in an absolute path, whose last parts need not exist.
 func resolve(path string) string {
 	if parent := filepath.Dir(path); parent != path {
-		return followLinks(filepath.Join(resolve(parent), filepath.Base(path)))
+		return cli.FollowLinks(filepath.Join(resolve(parent), filepath.Base(path)))
 	}
 	return path
 }
@@ -71,7 +71,7 @@ func openPlace(ctx context.Context, g *cli.Global, place string, use purpose, sa
 	if rest, ok := strings.CutPrefix(place, bucketPrefix); ok {
 		return openBucket(ctx, rest, use == forOneBackup, say)
 	}
-	place = followLinks(place)
+	place = cli.FollowLinks(place)
 	open := cli.OpenFolder
 	if use == forReading {
 		open = cli.ReadFolder

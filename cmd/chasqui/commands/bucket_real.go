@@ -4,7 +4,6 @@ package commands
 
 import (
 	"context"
-	"path/filepath"
 
 	"chasqui/backend/backup"
 	"chasqui/backend/backup/s3"
@@ -20,13 +19,4 @@ func openBucket(ctx context.Context, place string, fresh bool, say func(text str
 		return nil, err
 	}
 	return bucket, nil
-}
-
-// followLinks returns the folder that a path leads to, because a node.Disk follows no link out of its own folder. A
-// path that leads nowhere stays as it is.
-func followLinks(path string) string {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		return target
-	}
-	return path
 }

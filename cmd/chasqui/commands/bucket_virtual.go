@@ -13,6 +13,3 @@ import (
 func openBucket(context.Context, string, bool, func(string)) (backup.Place, error) {
 	return nil, errors.New("a simulated machine reaches no bucket")
 }
-
-// followLinks returns the path: a simulated disk has no links.
-func followLinks(path string) string { return path }

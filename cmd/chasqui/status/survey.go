@@ -140,9 +140,7 @@ func (s *survey) readFolder(g *cli.Global) error {
 
 // isBelow reports whether the absolute path of a file leads into a folder, also by links. A pipe is in no folder.
 func isBelow(file, folder string) bool {
-	file, fileErr := filepath.EvalSymlinks(file)
-	folder, folderErr := filepath.EvalSymlinks(kong.ExpandPath(folder))
-	return fileErr == nil && folderErr == nil && strings.HasPrefix(file, folder+string(filepath.Separator))
+	return strings.HasPrefix(cli.FollowLinks(file), cli.FollowLinks(kong.ExpandPath(folder))+string(filepath.Separator))
 }
 
 // hostsToSurvey returns all hosts, also those that "chasqui status" knows only by their heartbeats.

@@ -53,8 +53,8 @@ func (s *Service) Connect(wait time.Duration) *Connection {
 	}
 }
 
-// sdkClient hides the method WriteTo of the SDK's bodies. The SDK closes a body when the answer begins, and WriteTo then
-// fails with io.EOF. If net/http still looks for the end of that body, it closes the connection in the middle of the
+// sdkClient hides the method WriteTo of the SDK's bodies. The SDK closes a body when the answer begins, and WriteTo
+// then fails with io.EOF. If net/http still looks for the end of that body, it closes the connection during the
 // answer. The SDK would repeat the request, and the messages of the first answer would stay in flight unseen.
 type sdkClient struct{ *http.Client }
 
