@@ -32,6 +32,10 @@ func (l *Liveness) AwaitReplicas() error {
 	began := l.Operator.Now()
 	for placedAt := began; ; l.Operator.Sleep(replicaInterval) {
 		placed, err := l.checkReplicas()
+		// Lost replicas of a host are replaced one after another, so a replica may wait for the move of another slot.
+		if placed && l.Operator.Now() > placedAt+catchUpWithin/2 {
+			placed = l.checkMoves() == nil
+		}
 		now := l.Operator.Now()
 		if !placed {
 			placedAt = now
