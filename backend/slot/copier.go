@@ -79,11 +79,11 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 	for len(segments) > 0 {
 		n := fitting(segments[:min(c.window, len(segments))], windowBytesMax)
 		var due []queue.Segment
-		if sizeOf(fetched) >= storedBytes {
+		if sizeOf(fetched) >= storedBytes || c.replicas.Busy() {
 			due, fetched = fetched, nil
 		}
 		var fetchErr, putErr error
-		steps := []func(){func() { putErr = c.putGently(due) }, func() {
+		steps := []func(){func() { putErr = c.putGently(ctx, due) }, func() {
 			began := c.host.Clock.Now()
 			fetched, fetchErr = c.fetchAll(ctx, fetched, segments[:n])
 			if c.window = min(max(c.window, 2*n), windowMax); node.Since(c.host.Clock, began) > windowTime {
@@ -94,19 +94,20 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 		if err := cmp.Or(ctx.Err(), putErr); err != nil {
 			return err
 		} else if fetchErr != nil {
-			return errors.Join(fetchErr, c.putGently(fetched))
+			return errors.Join(fetchErr, c.putGently(ctx, fetched))
 		}
 		segments = segments[n:]
 	}
-	return c.putGently(fetched)
+	return c.putGently(ctx, fetched)
 }
 
-// putGently stores segments, in small steps if clients need the disk.
-func (c *copier) putGently(segments []queue.Segment) error {
+// putGently stores segments, in small steps with pauses if clients need the disk.
+func (c *copier) putGently(ctx context.Context, segments []queue.Segment) error {
 	for len(segments) > 0 {
 		n := len(segments)
 		if c.replicas.Busy() {
 			n = fitting(segments, busyPutBytes)
+			c.replicas.Pace(ctx, int(sizeOf(segments[:n])))
 		}
 		if err := c.put(segments[:n]); err != nil {
 			return err

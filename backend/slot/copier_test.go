@@ -1,0 +1,54 @@
+package slot
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
+	"chasqui/node"
+	"chasqui/node/memdisk"
+)
+
+func TestOnlyABusyHostStoresCopiesInSmallStepsWithPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startSearch(t, 1)
+		h, records, number := r.leader(), bytes.Repeat([]byte{1}, busyPutBytes), uint64(0)
+		// store returns at how many moments four segments were written.
+		store := func() int {
+			moments, segments := map[time.Time]bool{}, make([]queue.Segment, 4)
+			for i := range segments {
+				number++
+				segments[i] = queue.Segment{ID: queue.SegmentID{Partition: partition, Number: number},
+					Size: len(records), Sum: xxhash.Sum64(records), Records: records}
+			}
+			h.disk.SetFault(func(op memdisk.Op) error {
+				if op.Kind == memdisk.OpWrite && segmentstore.IsFile(op.Name) {
+					moments[time.Now()] = true
+				}
+				return nil
+			})
+			defer h.disk.SetFault(nil)
+			require.NoError(t, (&copier{Slot: h.Slot}).putGently(t.Context(), segments))
+			return len(moments)
+		}
+		r.sleep(time.Second)
+		require.Equal(t, 1, store())
+
+		clients := h.host.Tasks.Group()
+		defer clients.Stop()
+		clients.Go("keep the host busy", func(ctx context.Context) {
+			for node.Wait(ctx, h.host.Clock, 10*time.Millisecond) == nil {
+				r.do(queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte{1}}}})
+			}
+		})
+		time.Sleep(time.Second)
+		require.Equal(t, 4, store())
+	})
+}
