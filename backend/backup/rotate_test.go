@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -177,6 +178,8 @@ func TestAFailedBackupDeletesNothingAndDoesNotCount(t *testing.T) {
 		done := s.failing("remove", "slot", errOutage).rotate(s.installation())
 		require.ErrorIs(t, done.Undeleted, errOutage)
 		require.Equal(t, done.Name, s.newest(false))
+		done = s.failing("remove", "slot", fs.ErrPermission).rotate(s.installation())
+		require.ErrorContains(t, done.Undeleted, "change its owner")
 		s.has(s.good())
 	})
 }
@@ -197,7 +200,15 @@ func TestANewClusterNeitherDeletesNorHidesTheBackupsOfTheLostOne(t *testing.T) {
 		s.good()
 		s.has(lost, foreign, s.good())
 		require.Equal(t, lost, s.newest(false))
+		latestMs := func() int64 {
+			noted, err := s.catalog.Backups(s.soon())
+			require.NoError(t, err)
+			return noted.LatestMs
+		}
+		emptyMs := latestMs()
 		require.Empty(t, s.restore(s.Place.Below(lost), takeOver))
+		require.Positive(t, latestMs(), "the restored backup counts")
+		require.Less(t, latestMs(), emptyMs, "the backups of the empty cluster do not count")
 		s.Every = 24 * time.Hour
 		restored := s.good()
 		s.has(lost, foreign, restored)

@@ -244,6 +244,9 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		if b.Restored != n.Backup {
 			b.Identities = 0
 		}
+		if c.Level >= feature.DatedBackups {
+			b.LatestMs = 0 // the backups so far lack the restored queues
+		}
 		b.Restored, b.RestoredMs, b.Filled, b.Unfinished = n.Backup, c.nowMs, nil, true
 	case b.Restored != n.Backup || n.Step == IdentitiesRestored && n.From > b.Identities:
 		return refused(Conflict, "another restoration has begun")

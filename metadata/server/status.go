@@ -37,7 +37,7 @@ func (s *Server) status() *metadata.Status {
 		Edge:           s.edgeStatus(now),
 		VIPs:           v.vips,
 		Problems:       s.problems.Problems(),
-		BackupMs:       currentBackupMs(&v.backups),
+		BackupMs:       v.backups.LatestMs,
 	}
 	fresh := s.recentHeartbeats(&v, now)
 	for slot, its := range v.own() {
@@ -163,13 +163,4 @@ func slotLag(slot int, of catalog.Replica, leader string, placed []catalog.Repli
 		}
 	}
 	return 0
-}
-
-// currentBackupMs returns when the latest complete backup began, or 0. A backup from before a restore does not count,
-// because it lacks the restored queues.
-func currentBackupMs(b *catalog.Backups) int64 {
-	if b.LatestMs < b.RestoredMs {
-		return 0
-	}
-	return b.LatestMs
 }
