@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file has all thresholds and allowances of the policy.
+// This file has the thresholds and allowances of the policy. The sizes of steps stand beside the code that takes them.
 
 // use is a reason for which a queue takes more room.
 type use struct {

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -106,6 +107,9 @@ func TestTheLargestHolderIsRefusedFirst(t *testing.T) {
 			sums[q.Account], hit[q.Account] = sums[q.Account]+r.Of(&q), hit[q.Account] || refused(q)
 			require.False(t, refused(q) && plan.AdmitsAll(alone))
 		}
+		if plan.Above(100) || plan.facts.Stored > m.disk {
+			require.True(t, slices.ContainsFunc(m.queues, refused))
+		}
 		for _, small := range m.queues {
 			for _, large := range m.queues {
 				if refused(small) && (small.Account == large.Account && r.Of(&large) >= r.Of(&small) && !refused(large) ||
@@ -117,31 +121,45 @@ func TestTheLargestHolderIsRefusedFirst(t *testing.T) {
 	})
 }
 
-// What the queues hold at first cannot be freed, and may be far above the limit.
+// What the queues hold at first cannot be freed, and may be far above the limit. In each round, the queues reload all
+// that they may, and then consumers delete it.
 func TestEveryQueueDrains(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		const segments = 3
 		m, turns := drawModel(t), Turns{}
 		m.fill(t, 1000)
-		reloaded := make([]int, len(m.queues))
-		for range segments * (1 + len(m.queues)/turnsMax) {
-			plan := m.decide()
-			for i, q := range m.queues {
-				part := Partition{ID: queue.PartitionID{Queue: q.Queue}, Consumed: true}
-				if reloaded[i] < segments && turns.MayReload(plan, part) {
-					require.True(t, turns.MayFetch(plan, part))
-					reloaded[i]++
-					part.Resident = turnBytes
-					require.False(t, plan.Overdrawn() && turns.MayReload(plan, part), "consumers must delete first")
+		step, first := max(turnBytes, m.limit/64), slices.Clone(m.queues)
+		most := max(m.decide().Used, m.limit+draining.overdraft+step) + turnsMax*step
+		const rounds = 3
+		served := make([]int, len(m.queues))
+		for range rounds * (1 + len(m.queues)/turnsMax) {
+			for i := range m.queues {
+				part := Partition{ID: queue.PartitionID{Queue: m.queues[i].Queue}, Consumed: true}
+				for plan := m.decide(); served[i] < rounds && turns.MayReload(plan, part); {
+					part.Resident, m.queues[i].Memory = part.Resident+step, m.queues[i].Memory+step
+					plan = m.decide()
+					require.LessOrEqual(t, plan.Used, most)
+				}
+				if part.Resident > 0 {
+					served[i]++
 				}
 			}
-			require.LessOrEqual(t, len(turns), turnsMax)
+			copy(m.queues, first)
 			turns.EndDrained(func(queue.PartitionID) int64 { return 0 })
 		}
-		for _, n := range reloaded {
-			require.Equal(t, segments, n)
-		}
+		require.Equal(t, rounds, slices.Min(served))
 	})
+}
+
+func TestOnAnOverdrawnHostOnlyAPartitionWithConsumersFetches(t *testing.T) {
+	m, turns := &model{limit: 16 * mib, queues: []queue.Holding{{Queue: 1, Memory: 17 * mib}}}, Turns{}
+	part := Partition{ID: queue.PartitionID{Queue: 1}}
+	require.True(t, turns.MayFetch(m.decide(), part))
+	m.queues[0].Memory += draining.overdraft
+	require.False(t, turns.MayFetch(m.decide(), part))
+	part.Consumed = true
+	require.True(t, turns.MayFetch(m.decide(), part))
+	part.Resident = turnBytes
+	require.False(t, turns.MayFetch(m.decide(), part), "consumers must delete first")
 }
 
 // FIFO queues search endless locked backlogs, beside memory that cannot spill. The state spills a window down to two
@@ -219,7 +237,8 @@ func TestMigrationsLeaveRoomForSmallQueues(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, now := drawModel(t), time.Now()
 		h, backlog := New(0), m.disk/100*rapid.Int64Range(55, 300).Draw(t, "percent")
-		h.SetDisk(Disk{Room: m.disk, Divided: true})
+		m.queues[1].Stored = m.disk / 20
+		h.SetDisk(Disk{Room: m.disk - m.queues[1].Stored, Divided: true})
 		partitions := rapid.Int64Range(4, 32).Draw(t, "partitions")
 		for i := range uint64(partitions) {
 			if h.Reserve(queue.PartitionID{Queue: i}, Size{Disk: backlog / partitions}, nil, nil, now) == "" {

@@ -12,7 +12,7 @@ type Code string
 
 // Problems that a host finds in itself.
 const (
-	// DiskLow: the disk of a data folder is nearly full. Everything still works.
+	// DiskLow: the disk of a data folder is nearly full. Only the largest queues may refuse sends.
 	DiskLow Code = "disk-low"
 	// DiskFull: sends are refused because the disk has no room for them.
 	DiskFull Code = "disk-full"
