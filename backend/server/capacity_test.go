@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
@@ -53,7 +55,7 @@ func (w *shortage) at(id uint64, c queue.Command, wait time.Duration) (*queue.Re
 }
 
 func (w *shortage) create(id uint64, s queue.Settings) queue.Settings {
-	s.Account, s.Name, s.Partitions, s.Version = max(s.Account, "1"), fmt.Sprint("q", id), 1, 1
+	s.Account, s.Name, s.Partitions, s.Version = max(s.Account, "1"), cmp.Or(s.Name, fmt.Sprint("q", id)), 1, 1
 	s.RetentionMs = queue.RetentionMsMax
 	w.do(queue.Command{Kind: queue.KindConfigure, Partition: queue.PartitionID{Queue: id}, Settings: &s}, 0)
 	return s
@@ -216,6 +218,14 @@ func TestFetchesWithoutDeletesGoToTheDiskFarAboveTheLimit(t *testing.T) {
 		for id := uint64(1); id <= queues; id++ {
 			require.Equal(t, 4, w.drain(id))
 		}
+	})
+}
+
+func TestASubscriptionThatFillsTheMemoryIsNamedAsOne(t *testing.T) {
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{Name: catalog.SubscriptionRecord("orders", "7")})
+		w.fill(1, 1000, 32<<10, queue.Send{Group: "tenant"})
+		require.Regexp(t, "1/subscription orders:7 .*chasqui topic show", w.problem(health.MemoryFull))
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chasqui/backend/budget"
+	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/replication"
@@ -95,6 +96,7 @@ func (s *Server) checkDisk(report *budget.Report) {
 // describeHolders returns sentences that continue the text of a problem, and name the largest queues.
 func (s *Server) describeHolders(r budget.Resource) string {
 	var names []string
+	var ofTopics bool
 	const deleteFinally = `"chasqui queue delete NAME --admin --final"`
 	advice := `. To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
 	for _, h := range s.budget.Largest(r, holdersNamed) {
@@ -107,7 +109,8 @@ func (s *Server) describeHolders(r budget.Resource) string {
 			size += ", deleted"
 			advice = `. To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
 		}
-		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, h.Name, size))
+		ofTopics = ofTopics || catalog.BelongsToTopic(h.Name)
+		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, catalog.DisplayName(h.Name), size))
 	}
 	if len(names) == 0 {
 		return ""
@@ -115,6 +118,9 @@ func (s *Server) describeHolders(r budget.Resource) string {
 	advice += ", in the queue's account"
 	if r == budget.OnDisk {
 		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
+	}
+	if ofTopics {
+		advice += `. For a topic or a subscription, "chasqui topic show NAME" says which subscriber is behind`
 	}
 	return ". Largest queues: " + strings.Join(names, ", ") + advice
 }
