@@ -159,6 +159,7 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		d.awaitStatus("must keep up")
 		d.restart(machineB, "")
 		d.awaitStatus(survivesOne)
+		require.Contains(d, d.said("host may-stop "+machineA), "has the ID "+formerName)
 
 		d.stop(machineA)
 		d.refuses(machineA, firstLine("--alone --self "+formerName), "the other hosts know it as "+machineA)
@@ -167,7 +168,10 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		require.ErrorContains(d, d.execute(d.Context(), "host revoke "+machineA, io.Discard, io.Discard),
 			"has the ID "+formerName)
 		d.run("host revoke " + formerName)
-		d.machine(machineA, "--join "+d.run("host invite "+machineA+" --role all"))
+		var invitation, advice strings.Builder
+		require.NoError(d, d.execute(d.Context(), "host invite "+machineA+" --role all", &invitation, &advice))
+		require.Contains(d, advice.String(), "chasqui host remove "+formerName)
+		d.machine(machineA, "--join "+strings.TrimSpace(invitation.String()))
 		time.Sleep(drillStep)
 		d.run("host remove " + formerName + " --wait 5m")
 		d.awaitStatus(survivesOne)
@@ -269,6 +273,10 @@ func TestThePageOfOneMachineIsTrue(t *testing.T) {
 		d.stop(machineA)
 		require.NoError(d, os.RemoveAll("chasqui"))
 		follow(restore)
+		require.NotContains(d, d.log.String(), "--keyring is not read")
+		d.restart(machineA, "")
+		d.awaitCommand("status")
+		require.Contains(d, d.log.String(), "--keyring is not read")
 		require.Contains(d, d.run("msg peek orders"), "hello, world")
 		require.Contains(d, d.run("msg receive orders --access-key "+key[0]+" --secret-key "+key[1]), "hello, world")
 	})

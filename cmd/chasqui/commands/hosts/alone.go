@@ -38,11 +38,23 @@ func nameOf(address string) string {
 	return name
 }
 
+const idHint = ": the machine with this name has the ID "
+
+// hintAtBackend returns a clause with the ID of the backend host that has a name in the network, or "".
+func hintAtBackend(status *metadata.Status, name string) string {
+	for i := range status.Backends {
+		if host := &status.Backends[i].Host; nameOf(host.Address) == name {
+			return idHint + host.ID
+		}
+	}
+	return ""
+}
+
 // hintAtID returns a clause with the ID of the metadata host that has a name in the network, or "".
 func hintAtID(keys []*catalog.HostKey, name string) string {
 	for _, k := range keys {
 		if k.Role == secure.FounderRoles && k.ID != name && nameOf(k.Address) == name {
-			return ": the machine with this name has the ID " + k.ID
+			return idHint + k.ID
 		}
 	}
 	return ""

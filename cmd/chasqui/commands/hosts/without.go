@@ -69,7 +69,7 @@ func (c *mayStopCommand) obstacle(ctx context.Context, admin *access.Admin) (str
 		return obstacle, err
 	}
 	if !isKnown(status, c.ID) {
-		return "", cli.NotFound("the metadata hosts know no host %s", c.ID)
+		return "", cli.NotFound("the metadata hosts know no host %s%s", c.ID, hintAtBackend(status, c.ID))
 	}
 	if hasOnlyCopy(status, c.ID) {
 		return onlyCopy, nil
