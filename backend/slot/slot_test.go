@@ -235,3 +235,19 @@ func TestAWokenLongPollDoesNotWaitForTheEndOfItsContext(t *testing.T) {
 		require.Zero(t, ctx.waiting.Load())
 	})
 }
+
+func TestOnlyAnAttemptThatMayBeARepeatGoesThroughTheLogOfAnEmptyQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		s.do(t, queue.Command{Kind: queue.KindConfigure,
+			Settings: &queue.Settings{Name: "q.fifo", Version: 9, FIFO: true, RetentionMs: 3600_000}})
+		s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 9, Sends: []queue.Send{{Group: "g", DedupID: "d"}}})
+		attempt := func(id string) *queue.Command {
+			return &queue.Command{Kind: queue.KindReceive, Partition: partition, SettingsVersion: 9,
+				Receive: &queue.Receive{Max: 1, VisibilityMs: 60_000, AttemptID: id}}
+		}
+		require.Len(t, s.do(t, *attempt("first")).Messages, 1)
+		require.Equal(t, MaybeMessages, s.PredictReceive(attempt("first")))
+		require.Equal(t, NoMessage, s.PredictReceive(attempt("second")))
+	})
+}

@@ -67,6 +67,12 @@ func (r *Replica) Ready() bool {
 	return true
 }
 
+// HasTakenOver reports whether this host leads, and has applied an entry of its term, and so those of earlier leaders.
+func (r *Replica) HasTakenOver() bool {
+	first, leads := r.leadership.firstIndex()
+	return leads && r.Applied() >= first
+}
+
 // NotReady returns how many replicas of this host vote in their groups and are not ready; see Replica.Ready.
 func (n *Groups) NotReady() int {
 	behind := 0
