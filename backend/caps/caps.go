@@ -49,6 +49,8 @@ type Keeper struct {
 	led             map[uint16]map[queue.PartitionID]int64
 	here, elsewhere metadata.Stored
 	heard           time.Time // when elsewhere arrived
+	// subscribed has the bytes of the subscriptions in the measured slots, by their topics.
+	subscribed metadata.Stored
 }
 
 // knownCaps are the caps at a version of the catalog. They are immutable.
@@ -169,7 +171,7 @@ func (k *Keeper) count(caps *knownCaps) (slots []metadata.SlotStored) {
 			k.elsewhere = nil
 		}
 	}
-	k.led, k.here = led, here
+	k.led, k.here, k.subscribed = led, here, sumByTopic(measured)
 	k.noteFull(caps)
 	k.noteNear(caps, measured)
 	return slots

@@ -23,9 +23,24 @@ func (k *Keeper) CheckBacklog(p queue.Stored) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	account := max(p.Bytes, k.total(metadata.Holder{Account: p.Account, Name: metadata.WholeAccount}))
-	if p.Bytes/backlogFactor < caps.Bytes-account {
+	// The subscriptions of a FIFO topic are in its slots, and take messages out of its log.
+	held := p.Bytes + k.subscribed[metadata.Holder{Account: p.Account, Name: p.Name}]
+	if held/backlogFactor < caps.Bytes-account {
 		return ""
 	}
 	return fmt.Sprintf("undelivered messages have filled their share of the account's cap of %v",
 		bytesize.Size(caps.Bytes))
+}
+
+// sumByTopic returns what the subscriptions of each topic store.
+func sumByTopic(measured map[uint16][]queue.Stored) metadata.Stored {
+	sums := metadata.Stored{}
+	for _, partitions := range measured {
+		for _, p := range partitions {
+			if topic, id := catalog.ParseTopicRecord(p.Name); id != "" {
+				sums[metadata.Holder{Account: p.Account, Name: catalog.TopicRecord(topic)}] += p.Bytes
+			}
+		}
+	}
+	return sums
 }

@@ -116,6 +116,42 @@ func (s *Service) settle(ctx context.Context, c *Caller, t *topic, messages []*p
 	return nil
 }
 
+// nameSlowest puts the name of the subscriber that keeps the log of a FIFO topic full into the log's refusals.
+func (s *Service) nameSlowest(ctx context.Context, c *Caller, t *topic, errs []error) {
+	slowest := sync.OnceValue(func() *subscription { return s.findSlowest(ctx, t) })
+	for i, err := range errs {
+		if atLimit(err) && backend.IsOverloaded(err) && slowest() != nil {
+			errs[i] = s.refuseFor(c, t, slowest(), err)
+		}
+	}
+}
+
+// findSlowest returns the subscription for which most messages wait, or nil. Counting costs an entry in the raft log,
+// so the answer is kept for a while.
+func (s *Service) findSlowest(ctx context.Context, t *topic) (slowest *subscription) {
+	for _, sub := range t.subscriptions {
+		if at, full := s.full.get(sub); full && node.Since(s.host.Clock, at) < fullNoticeKeep {
+			return sub
+		}
+	}
+	quick, cancel := context.WithTimeout(ctx, directSendTimeout)
+	defer cancel()
+	most := 0
+	for _, sub := range t.subscriptions {
+		stats, err := s.partitions.Stats(quick, sub.record)
+		if err != nil {
+			return nil // the refusal goes out without a name
+		}
+		if waiting := stats.Visible + stats.InFlight + stats.Delayed; waiting > most {
+			slowest, most = sub, waiting
+		}
+	}
+	if slowest != nil {
+		s.full.add(slowest, s.host.Clock.Now())
+	}
+	return slowest
+}
+
 // refuseFor returns the publisher's error for a subscription at a limit, and tells operators. Rates and the cap of the
 // whole account have their own errors and notices.
 func (s *Service) refuseFor(c *Caller, t *topic, sub *subscription, cause error) error {

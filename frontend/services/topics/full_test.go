@@ -89,6 +89,24 @@ func TestARefusedPublishReachesNoSubscriber(t *testing.T) {
 	}
 }
 
+func TestAFullFIFOTopicNamesTheSubscriberThatIsFurthestBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, arn := servicetest.NewTopic(t, "orders.fifo", "ContentBasedDeduplication", "true")
+		publish := func(body string) []string {
+			return []string{"TopicArn", arn, "Message", body, "MessageGroupId", "g"}
+		}
+		c.SubscribeQueue(arn, "forgotten.fifo", servicetest.RawDelivery...)
+		c.Topic("Publish", publish("first")...)
+		c.SubscribeQueue(arn, "later.fifo", servicetest.RawDelivery...)
+		c.Topic("Publish", publish("second")...)
+		w.Admit = func(*queue.Command, backend.Admission) error { return errShareFull }
+		for range 2 {
+			require.Regexp(t, "not carried out.* queue forgotten.fifo: no room", c.RefusesTopic("Publish", publish("3")...))
+			require.Contains(t, fmt.Sprint(w.Shown(health.SubscriptionFull)), "queue forgotten.fifo")
+		}
+	})
+}
+
 func TestASpentOverdraftCausesOneCopyAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFullTopic(t, errShareFull)

@@ -261,6 +261,7 @@ func (s *Service) filterMessages(t *topic, one *subscription, messages []*publis
 // appendToLog puts messages into the log of a FIFO topic. A repeated message gets the id and the number of the first.
 func (s *Service) appendToLog(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
 	sent, errs := t.store(ctx, c, t.record, messages)
+	s.nameSlowest(ctx, c, t, errs)
 	for i := range sent {
 		messages[i].id = protocol.MessageID(sent[i].MessageID).String()
 		messages[i].sequence = protocol.SequenceText(sent[i].Seq)
