@@ -2,9 +2,11 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"chasqui/backend/budget"
+	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
@@ -93,13 +95,12 @@ func (s *Server) checkDisk(report *budget.Report) {
 		"holds %d %% of its share. Queues %s%s", report.Room>>20, percent, effect, s.describeHolders(budget.OnDisk)))
 }
 
-// describeHolders returns sentences that continue the text of a problem, and name the largest queues.
+// describeHolders returns sentences that continue the text of a problem. They name the largest queues, and give one
+// piece of advice, because the text has little room.
 func (s *Server) describeHolders(r budget.Resource) string {
 	var names []string
-	var ofTopics bool
-	const deleteFinally = `"chasqui queue delete NAME --admin --final"`
-	advice := `. To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
-	for _, h := range s.budget.Largest(r, holdersNamed) {
+	holders := s.budget.Largest(r, holdersNamed)
+	for _, h := range holders {
 		bytes := r.Of(&h)
 		size := fmt.Sprintf("%d MiB", bytes>>20)
 		if bytes < 1<<20 {
@@ -107,20 +108,21 @@ func (s *Server) describeHolders(r budget.Resource) string {
 		}
 		if h.Deleted {
 			size += ", deleted"
-			advice = `. To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
 		}
-		ofTopics = ofTopics || catalog.BelongsToTopic(h.Name)
 		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, catalog.DisplayName(h.Name), size))
 	}
 	if len(names) == 0 {
 		return ""
 	}
-	advice += ", in the queue's account"
-	if r == budget.OnDisk {
+	const deleteFinally = `"chasqui queue delete NAME --admin --final", in the queue's account`
+	advice := `To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
+	switch {
+	case catalog.BelongsToTopic(holders[0].Name):
+		advice = `"chasqui topic show NAME" says which subscriber is behind. Let it catch up, or end its subscription`
+	case slices.ContainsFunc(holders, func(h queue.Holding) bool { return h.Deleted }):
+		advice = `To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
+	case r == budget.OnDisk:
 		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
 	}
-	if ofTopics {
-		advice += `. For a topic or a subscription, "chasqui topic show NAME" says which subscriber is behind`
-	}
-	return ". Largest queues: " + strings.Join(names, ", ") + advice
+	return ". Largest queues: " + strings.Join(names, ", ") + ". " + advice
 }
