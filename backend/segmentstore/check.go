@@ -1,7 +1,9 @@
 package segmentstore
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -80,6 +82,7 @@ func (s *Store) suspect(file uint64) {
 		return
 	}
 	if now.Sub(s.suspectedAt) < searchPause {
+		s.widespread = true
 		numbers = slices.DeleteFunc(slices.Sorted(maps.Keys(s.files)), searched)
 	}
 	s.suspectedAt = now
@@ -98,6 +101,7 @@ func (s *Store) Search() bool {
 			segments, bytes = append(segments, queue.Segment{ID: s.suspects[0], Sum: at.sum}), bytes+int(at.size)
 		}
 	}
+	s.widespread = s.widespread && len(segments) > 0
 	s.mu.Unlock()
 	for i := range segments {
 		_, _ = s.Get(&segments[i]) // which notes and logs what is damaged
@@ -105,10 +109,17 @@ func (s *Store) Search() bool {
 	return len(segments) > 0
 }
 
+// SearchesAll reports whether several files have damage, and Search has not come to the end of all files yet.
+func (s *Store) SearchesAll() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.widespread
+}
+
 // findLostFiles marks the segments of files that have left the folder as damaged. The caller holds writing.
 func (s *Store) findLostFiles() error {
 	names, err := s.host.Disk.List(s.dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // package replication makes the folder again
 		return fmt.Errorf("list %s: %w", s.dir, err)
 	}
 	isLost := func(number uint64) bool {

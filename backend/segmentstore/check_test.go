@@ -1,6 +1,8 @@
 package segmentstore
 
 import (
+	"bytes"
+	"io/fs"
 	"iter"
 	"path"
 	"slices"
@@ -45,7 +47,65 @@ func TestDamageStartsASearchOfItsFileAndThenOfAll(t *testing.T) {
 		require.ErrorIs(t, err, ErrMissing)
 		require.True(t, s.Search())
 		require.Equal(t, intact, s.countIntact(all))
+		require.Equal(t, file > 0, s.SearchesAll())
 	}
+	require.False(t, s.Search() || s.SearchesAll())
+}
+
+func TestAFileThatWasCutShortLacksItsLastSegments(t *testing.T) {
+	disk := memdisk.New()
+	s, all := threeFiles(t, disk)
+	file, err := disk.Open(path.Join(s.dir, fileName(1)))
+	require.NoError(t, err)
+	require.NoError(t, file.Truncate(s.locations[all[2].ID].offset+1))
+	s = open(t, disk)
+	require.Equal(t, 16, s.countIntact(all))
+	require.NoError(t, s.Put(all))
+	require.Equal(t, 21, open(t, disk).countIntact(all))
+}
+
+func TestAFileWithoutATableStaysUntilItsSegmentsAreBackOrItsRoomIsNeeded(t *testing.T) {
+	for _, needsRoom := range []bool{false, true} {
+		disk := memdisk.New()
+		s, all := threeFiles(t, disk)
+		require.NoError(t, disk.Corrupt(path.Join(s.dir, fileName(1)), 0, bytes.Repeat([]byte{1}, tableBytes)))
+		require.NoError(t, disk.Corrupt(path.Join(s.dir, fileName(2)), 0, []byte("garbage!"))) // its entries still count
+		s = open(t, disk)
+		named := slices.Clone(all)
+		for i := range named {
+			named[i].Records = nil
+		}
+		staysAfterASweep := func() bool {
+			require.NoError(t, s.Sweep(func() (segments, error) { return slices.Values(named), nil }))
+			names, err := disk.List(dir)
+			require.NoError(t, err)
+			return slices.Contains(names, fileName(1))
+		}
+		require.True(t, staysAfterASweep())
+		require.Equal(t, 14, s.countIntact(all))
+		if needsRoom {
+			require.Positive(t, s.Wasted())
+			removed, err := s.Repack(0)
+			require.NoError(t, err)
+			require.True(t, removed)
+		} else {
+			require.NoError(t, s.Put(all))
+		}
+		require.False(t, staysAfterASweep())
+	}
+}
+
+func TestALostFolderIsNoticed(t *testing.T) {
+	disk := memdisk.New()
+	s, all := threeFiles(t, disk)
+	disk.SetFault(func(op memdisk.Op) error {
+		if op.Kind == memdisk.OpList {
+			return fs.ErrNotExist
+		}
+		return nil
+	})
+	require.NoError(t, s.Sweep(func() (segments, error) { return slices.Values(all), nil }))
+	require.Zero(t, s.countIntact(all))
 }
 
 func TestDailyRestartsDoNotSetTheScanBack(t *testing.T) {

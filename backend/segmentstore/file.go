@@ -32,6 +32,8 @@ type entry struct {
 	size   int
 	sum    uint64
 	offset int64
+	// cut says that the file ends before the segment does.
+	cut bool
 }
 
 func (e *entry) encode() []byte {
@@ -67,7 +69,7 @@ func fileNumber(name string) (uint64, bool) {
 }
 
 // readTable returns the entries of a file. It returns none, and no error, for a file that a crash has left without a
-// beginning. damaged is how many entries cannot be read.
+// beginning. damaged is how many entries cannot be read. The error wraps node.ErrDamaged if the file has no table.
 func readTable(disk node.Disk, name string) (entries []entry, damaged int, err error) {
 	file, err := disk.Open(name)
 	if err != nil {
@@ -83,15 +85,20 @@ func readTable(disk node.Disk, name string) (entries []entry, damaged int, err e
 	if n < len(magic) || isZero(table[:len(magic)]) {
 		return nil, 0, nil
 	}
-	if string(table[:len(magic)]) != magic {
-		return nil, 0, fmt.Errorf("%w: %s does not begin with %s", node.ErrDamaged, name, magic)
+	size, err := file.Size()
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the size of %s: %w", name, err)
 	}
 	for at := len(magic); at+entryBytes <= len(table); at += entryBytes {
 		if e, ok := decodeEntry(table[at:]); ok {
+			e.cut = e.offset+int64(e.size) > size
 			entries = append(entries, e)
 		} else if !isZero(table[at : at+entryBytes]) {
 			damaged++
 		}
+	}
+	if len(entries) == 0 && string(table[:len(magic)]) != magic {
+		return nil, 0, fmt.Errorf("%w: %s does not begin with %s", node.ErrDamaged, name, magic)
 	}
 	return entries, damaged, nil
 }

@@ -10,12 +10,14 @@ import (
 // A file is worth repacking if that frees 1/repackParts of a full file, or of its own size once it is closed.
 const repackParts = 8
 
-// Wasted returns how many bytes of the files belong to segments that Sweep has forgotten.
+// Wasted returns about how many bytes of the files belong to segments that Sweep has forgotten, or that no table names.
 func (s *Store) Wasted() (bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, in := range s.files {
-		bytes += in.bytes - in.used
+		if bytes += in.bytes - in.used; in.garbage {
+			bytes += s.fileBytes
+		}
 	}
 	return bytes
 }
@@ -26,6 +28,10 @@ func (s *Store) Wasted() (bytes int64) {
 func (s *Store) Repack(bytesMax int64) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if number, found := s.findGarbage(); found {
+		err := s.remove(number)
+		return err == nil, err
+	}
 	number, found := s.emptiest(bytesMax)
 	if !found {
 		return false, nil
@@ -36,6 +42,23 @@ func (s *Store) Repack(bytesMax int64) (bool, error) {
 		}
 	}
 	return s.compact(number)
+}
+
+// findGarbage returns a file that has no table at a second look either. The caller holds writing.
+func (s *Store) findGarbage() (number uint64, found bool) {
+	isGarbage := func(number uint64) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.files[number].garbage
+	}
+	for _, number := range s.unread() {
+		if isGarbage(number) {
+			if s.index(number); isGarbage(number) {
+				return number, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // emptiest returns the file to repack. A file with a damaged segment could not be removed. The caller holds writing.

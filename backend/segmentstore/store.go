@@ -47,6 +47,8 @@ type Store struct {
 	// suspects wait for Search, and suspectedAt is when the latest were added.
 	suspects    []queue.SegmentID
 	suspectedAt time.Time
+	// widespread says that the suspects are those of all files.
+	widespread bool
 }
 
 // location says where a segment lies.
@@ -67,8 +69,9 @@ type content struct {
 	segments []queue.SegmentID
 	// bytes is the size of all segments, and used the size of the live ones.
 	bytes, used int64
-	// unread says that the table could not be read. Another start may find it well, so the file stays.
-	unread bool
+	// unread says that the table could not be read. Another attempt may find it well, so the file stays while the store
+	// lacks a segment. garbage says that the disk gave other bytes in place of the table. Such a file yields to Repack.
+	unread, garbage bool
 	// suspectedAt is when its segments were last added to Store.suspects.
 	suspectedAt time.Time
 }
@@ -131,7 +134,7 @@ func (s *Store) index(number uint64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files[number] = &content{unread: err != nil}
+	s.files[number] = &content{unread: err != nil, garbage: errors.Is(err, node.ErrDamaged)}
 	for _, e := range entries {
 		if earlier, ok := s.locations[e.id]; ok && earlier.sum == e.sum {
 			s.mu.Unlock()
@@ -148,7 +151,8 @@ func (s *Store) index(number uint64) {
 // note adds a segment to the index. The caller holds mu, or is alone.
 func (s *Store) note(file uint64, e *entry, sure bool) {
 	s.forget(e.id)
-	s.locations[e.id] = location{file: file, offset: e.offset, sum: e.sum, size: int32(e.size), sure: sure}
+	s.locations[e.id] = location{file: file, offset: e.offset, sum: e.sum, size: int32(e.size), sure: sure,
+		damaged: e.cut}
 	in := s.files[file]
 	in.segments = append(in.segments, e.id)
 	in.bytes += int64(e.size)
@@ -408,12 +412,15 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 	if err != nil {
 		return err
 	}
+	lacks := false
 	for segment := range segments {
 		s.mu.Lock()
-		if at, ok := s.locations[segment.ID]; ok && at.sum == segment.Sum {
+		at, has := s.locations[segment.ID]
+		if has = has && at.sum == segment.Sum; has {
 			at.round = round
 			s.locations[segment.ID] = at
 		}
+		lacks = lacks || segment.Records == nil && (!has || at.damaged)
 		s.mu.Unlock()
 	}
 	s.mu.Lock()
@@ -428,7 +435,7 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 	var free, sparse []uint64
 	for _, number := range slices.Sorted(maps.Keys(s.files)) {
 		switch in := s.files[number]; {
-		case in.unread || in.used > 0 && s.isCurrent(number):
+		case in.unread && lacks || in.used > 0 && s.isCurrent(number):
 		case in.used == 0:
 			free = append(free, number)
 		case in.used > stays[number] && in.used*4 < in.bytes && len(sparse) < compactFilesMax:

@@ -124,11 +124,7 @@ func TestADamagedTableLosesNothingElse(t *testing.T) {
 	require.True(t, s.Complete(second))
 
 	require.NoError(t, disk.Corrupt(file, 0, []byte{0xff}))
-	s = open(t, disk)
-	require.NoError(t, s.Sweep(func() (segments, error) { return queue.NewState().Segments().All(), nil }))
-	names, err := disk.List(dir)
-	require.NoError(t, err)
-	require.Len(t, names, 1, "somebody may mend the file")
+	require.True(t, open(t, disk).Complete(second))
 }
 
 // Sweep frees the space of what was consumed, and moves the rest out of files with little left.

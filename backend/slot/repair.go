@@ -27,6 +27,9 @@ const (
 func (s *Slot) scanSegments(ctx context.Context) {
 	for node.WaitAligned(ctx, s.host.Clock, sweepInterval) == nil {
 		s.store.Check(sweepInterval)
+		if s.store.SearchesAll() {
+			signal(s.repairWake) // which says at once that the copy is not whole
+		}
 		for range sweepInterval / searchPause / 2 {
 			if !s.store.Search() || node.Wait(ctx, s.host.Clock, searchPause) != nil {
 				break
@@ -125,6 +128,8 @@ func (s *Slot) repair(ctx context.Context) {
 		s.reportGap(sizeOf(s.missingSegments()), ", and cannot copy them: "+err.Error())
 	} else if elsewhere := s.noteGaps(gaps, leader != "" || s.replica.IsLeader()); elsewhere > 0 {
 		s.reportGap(elsewhere, ", and a host that may have them does not answer")
+	} else if s.store.SearchesAll() {
+		s.host.Problems.Set(health.CopyIncomplete, s.name(), "several files of this copy have damage, and all are searched")
 	} else {
 		s.host.Problems.Clear(health.CopyIncomplete, s.name())
 	}
