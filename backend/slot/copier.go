@@ -109,6 +109,10 @@ func (c *copier) putGently(ctx context.Context, segments []queue.Segment) error 
 			n = fitting(segments, busyPutBytes)
 			c.replicas.Pace(ctx, int(sizeOf(segments[:n])))
 		}
+		// A copy outruns the measurements of the disk, and must leave the room in which files are repacked.
+		if free, err := c.host.Disk.Free(); err != nil || free < c.replicas.Space().Needed {
+			return cmp.Or(err, node.ErrDiskFull)
+		}
 		if err := c.put(segments[:n]); err != nil {
 			return err
 		}

@@ -25,8 +25,7 @@ func TestOnlyABusyHostStoresCopiesInSmallStepsWithPauses(t *testing.T) {
 			moments, segments := map[time.Time]bool{}, make([]queue.Segment, 4)
 			for i := range segments {
 				number++
-				segments[i] = queue.Segment{ID: queue.SegmentID{Partition: partition, Number: number},
-					Size: len(records), Sum: xxhash.Sum64(records), Records: records}
+				segments[i] = segmentOf(number, records)
 			}
 			h.disk.SetFault(func(op memdisk.Op) error {
 				if op.Kind == memdisk.OpWrite && segmentstore.IsFile(op.Name) {
@@ -51,4 +50,25 @@ func TestOnlyABusyHostStoresCopiesInSmallStepsWithPauses(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Equal(t, 4, store())
 	})
+}
+
+func TestACopyLeavesTheRoomInWhichFilesAreRepacked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startSearch(t, 1)
+		h, records := r.leader(), bytes.Repeat([]byte{1}, 1<<20)
+		r.sleep(time.Second)
+		var err error
+		for number := uint64(1); err == nil; number++ { // between two measurements
+			err = (&copier{Slot: h.Slot}).putGently(t.Context(), []queue.Segment{segmentOf(number, records)})
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		free, err := h.disk.Free()
+		require.NoError(t, err)
+		require.Greater(t, free, h.replicas.Space().Needed-2*int64(len(records)))
+	})
+}
+
+func segmentOf(number uint64, records []byte) queue.Segment {
+	return queue.Segment{ID: queue.SegmentID{Partition: partition, Number: number}, Size: len(records),
+		Sum: xxhash.Sum64(records), Records: records}
 }
