@@ -38,3 +38,28 @@ func TestALeaderReplacesADamagedSnapshotThatAFollowerNeeds(t *testing.T) {
 		})
 	}
 }
+
+func TestARunningReplicaWritesALostSnapshotAgain(t *testing.T) {
+	runVirtual(t, "follower", func(t *testing.T) {
+		cfg := testConfig()
+		cfg.TrailingBytes = 0
+		c := newTestCluster(t, 3, cfg)
+		leader, hurt := c.leader(t), c.hosts[2]
+		want := []string{"a", "b", "c"}
+		for _, operation := range want {
+			propose(t, leader, operation)
+			time.Sleep(time.Second)
+			require.NoError(t, hurt.replica.Snapshot())
+		}
+		metas, err := hurt.replica.snapshots.List()
+		require.NoError(t, err)
+		for _, meta := range metas {
+			require.NoError(t, hurt.disk.Remove(path.Join(hurt.replica.snapshots.dir, meta.ID)))
+		}
+		time.Sleep((folderRounds + 2) * cfg.CheckInterval)
+		hurt.stop()
+		hurt.start()
+		time.Sleep(5 * time.Second)
+		c.requireEqualStates(t, want)
+	})
+}

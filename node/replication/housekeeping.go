@@ -21,7 +21,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 	defer timer.Stop()
 	slow, firstTerm := !r.cfg.Preferred, r.group.HardState().Term
 	var followers []FollowerStatus
-	for {
+	for round := 1; ; round++ {
 		select {
 		case <-timer.C():
 		case <-ctx.Done():
@@ -41,7 +41,8 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.raiseLevel(ctx)
 		r.freeDiskSpace()
 		var failed error
-		if r.snapshotDue() || (r.stateHasShrunk() || r.snapshotIsDamaged()) && r.snapshotFits() {
+		lost := round%folderRounds == 0 && r.snapshotIsLost()
+		if r.snapshotDue() || (lost || r.stateHasShrunk() || r.snapshotIsDamaged()) && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
 				r.logDiskError("snapshot not taken; the log keeps growing", err)
 				failed = err
@@ -84,6 +85,24 @@ func (r *Replica) snapshotIsDamaged() bool {
 	latest := r.snapshots.latestIndex()
 	return r.IsLeader() && r.Applied() >= latest &&
 		(r.snapshots.damaged.Load() != nil || r.snapshots.NewestIndex() < latest)
+}
+
+// folderRounds is after how many checks a replica looks into its folder.
+const folderRounds = 10
+
+// snapshotIsLost reports whether the snapshots have left the folder, so that the replica could not start again.
+func (r *Replica) snapshotIsLost() bool {
+	first, applied := r.group.FirstIndex(), r.Applied() // before the look, because a snapshot comes before it cuts the log
+	latest, err := r.snapshots.latestFile()
+	if err != nil {
+		r.logDiskError("cannot look for the snapshots", err)
+		return false
+	}
+	lost := first > latest+1 || first == 0 && applied > latest
+	if lost {
+		r.groups.host.Log.Warn("the snapshot is missing, and is written again", "group", r.cfg.Name)
+	}
+	return lost
 }
 
 // stateHasShrunk reports whether the newest snapshot is large, and much larger than the state. After a restart all

@@ -63,14 +63,8 @@ var _ raft.SnapshotStore = (*snapshotStore)(nil)
 // openSnapshotStore makes the folder, removes what a crash left half written, and learns which snapshots exist.
 func openSnapshotStore(host node.Host, dir string, pace *rateLimiter) (*snapshotStore, error) {
 	s := &snapshotStore{host: host, dir: dir, pace: pace, room: &reserveFile{disk: host.Disk}, closed: make(chan struct{})}
-	if err := host.Disk.MakeDir(dir); err != nil {
-		return nil, fmt.Errorf("make snapshot folder %s: %w", dir, err)
-	}
-	for above := dir; above != "."; {
-		above = path.Dir(above)
-		if err := host.Disk.SyncDir(above); err != nil {
-			return nil, fmt.Errorf("sync %s above snapshot folder %s: %w", above, dir, err)
-		}
+	if err := s.makeFolder(); err != nil {
+		return nil, err
 	}
 	names, err := host.Disk.List(dir)
 	if err != nil {
@@ -87,6 +81,33 @@ func openSnapshotStore(host node.Host, dir string, pace *rateLimiter) (*snapshot
 		return nil, err
 	}
 	return s, nil
+}
+
+func (s *snapshotStore) makeFolder() error {
+	if err := s.host.Disk.MakeDir(s.dir); err != nil {
+		return fmt.Errorf("make snapshot folder %s: %w", s.dir, err)
+	}
+	for above := s.dir; above != "."; {
+		above = path.Dir(above)
+		if err := s.host.Disk.SyncDir(above); err != nil {
+			return fmt.Errorf("sync %s above snapshot folder %s: %w", above, s.dir, err)
+		}
+	}
+	return nil
+}
+
+// latestFile returns the greatest index in the name of a snapshot, or 0. It makes the folder again if it is gone.
+func (s *snapshotStore) latestFile() (index uint64, _ error) {
+	names, err := s.host.Disk.List(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, s.makeFolder()
+	}
+	for _, name := range names {
+		if strings.HasSuffix(name, snapshotSuffix) {
+			index = max(index, snapshotIndex(name))
+		}
+	}
+	return index, err
 }
 
 // abandon makes a snapshot that is being written or read back fail at its next block.
