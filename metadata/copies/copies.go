@@ -31,6 +31,10 @@ type Host struct {
 	Problems []health.Problem
 }
 
+func (h Host) full() bool {
+	return slices.ContainsFunc(h.Problems, func(p health.Problem) bool { return p.Code == health.DiskFull })
+}
+
 // Copy is one voter of a group.
 type Copy struct {
 	ID, Zone, Machine string
@@ -79,10 +83,16 @@ func Of(name string, heard []replicas.Status, members []replicas.MemberName, hos
 		}
 		members = slices.Compact(slices.Sorted(slices.Values(members)))
 	}
+	// A full disk takes no sends. If the other disks are no majority, sends have stopped already, and operators must be
+	// able to stop hosts for larger disks.
+	roomy := slices.DeleteFunc(slices.Clone(members), func(m replicas.MemberName) bool { return hosts(m.HostID()).full() })
 	for _, member := range members {
 		host, gap := hosts(member.HostID()), "no replica leads"
 		if g.Led {
 			gap = gapOf(member, &host, leader, heard)
+		}
+		if gap == "" && host.full() && len(roomy) > len(members)/2 {
+			gap = "the disk of " + member.HostID() + " is full"
 		}
 		g.Copies = append(g.Copies, Copy{ID: member.HostID(), Zone: host.Zone, Machine: host.Machine, Gap: gap})
 	}
@@ -102,13 +112,12 @@ func gapOf(member replicas.MemberName, host *Host, leader *replicas.Status, hear
 		return replicas.NameOf(r.HostID, r.Number) == member &&
 			(r.Role == replicas.RoleRejoining || r.Role == replicas.RoleStarting || r.AppliedIndex+LagMax < r.CommitIndex)
 	})
-	full := slices.ContainsFunc(host.Problems, func(p health.Problem) bool { return p.Code == health.DiskFull })
 	switch {
 	case starts:
 		return id + " has not caught up yet"
 	case at < 0 || host.Silent || leader.Followers[at].AgeMs > AnswersWithin.Milliseconds():
 		return id + " does not answer"
-	case full && leader.Followers[at].Lag > 0:
+	case host.full() && leader.Followers[at].Lag > 0:
 		return id + " is behind the leader, and its disk is full"
 	case leader.Followers[at].Match == 0:
 		return id + " does not follow the leader yet"
