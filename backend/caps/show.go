@@ -32,6 +32,11 @@ func (k *Keeper) Of(account, name string) queue.Caps {
 	return found
 }
 
+// DisplayName returns the name of a queue for people, and whether the queue belongs to a topic.
+func DisplayName(record string) (name string, ofTopic bool) {
+	return catalog.DisplayName(record), catalog.BelongsToTopic(record)
+}
+
 // noteNear tells operators of the queues and accounts that will soon reach their caps, and of the queues and
 // subscriptions that fill such an account. The caller holds k.mu.
 func (k *Keeper) noteNear(caps *knownCaps, measured map[uint16][]queue.Stored) {
@@ -54,7 +59,7 @@ func (k *Keeper) noteNear(caps *knownCaps, measured map[uint16][]queue.Stored) {
 		}
 	}
 	for _, h := range stored.Largest(noticesMax) {
-		subject := h.Account + "/" + h.Name
+		subject := h.Account + "/" + catalog.DisplayName(h.Name)
 		if h.Name == metadata.WholeAccount {
 			subject += "*"
 		}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"chasqui/backend/budget"
+	"chasqui/backend/caps"
 	"chasqui/backend/queue"
-	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/replication"
@@ -109,15 +109,16 @@ func (s *Server) describeHolders(r budget.Resource) string {
 		if h.Deleted {
 			size += ", deleted"
 		}
-		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, catalog.DisplayName(h.Name), size))
+		name, _ := caps.DisplayName(h.Name)
+		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, name, size))
 	}
 	if len(names) == 0 {
 		return ""
 	}
 	const deleteFinally = `"chasqui queue delete NAME --admin --final", in the queue's account`
 	advice := `To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
-	switch {
-	case catalog.BelongsToTopic(holders[0].Name):
+	switch _, ofTopic := caps.DisplayName(holders[0].Name); {
+	case ofTopic:
 		advice = `"chasqui topic show NAME" says which subscriber is behind. Let it catch up, or end its subscription`
 	case slices.ContainsFunc(holders, func(h queue.Holding) bool { return h.Deleted }):
 		advice = `To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
