@@ -79,11 +79,11 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 	for len(segments) > 0 {
 		n := fitting(segments[:min(c.window, len(segments))], windowBytesMax)
 		var due []queue.Segment
-		if sizeOf(fetched) >= storedBytes || c.replicas.Busy() {
+		if sizeOf(fetched) >= storedBytes {
 			due, fetched = fetched, nil
 		}
 		var fetchErr, putErr error
-		steps := []func(){func() { putErr = c.putGently(ctx, due) }, func() {
+		steps := []func(){func() { putErr = c.putGently(due) }, func() {
 			began := c.host.Clock.Now()
 			fetched, fetchErr = c.fetchAll(ctx, fetched, segments[:n])
 			if c.window = min(max(c.window, 2*n), windowMax); node.Since(c.host.Clock, began) > windowTime {
@@ -94,20 +94,20 @@ func (c *copier) copy(ctx context.Context, segments []queue.Segment) error {
 		if err := cmp.Or(ctx.Err(), putErr); err != nil {
 			return err
 		} else if fetchErr != nil {
-			return errors.Join(fetchErr, c.putGently(ctx, fetched))
+			return errors.Join(fetchErr, c.putGently(fetched))
 		}
 		segments = segments[n:]
 	}
-	return c.putGently(ctx, fetched)
+	return c.putGently(fetched)
 }
 
-// putGently stores segments, in small steps with pauses if clients need the disk.
-func (c *copier) putGently(ctx context.Context, segments []queue.Segment) error {
+// putGently stores segments, in small steps if clients need the disk. Pauses between the steps, and smaller windows,
+// measured no better for the clients.
+func (c *copier) putGently(segments []queue.Segment) error {
 	for len(segments) > 0 {
 		n := len(segments)
 		if c.replicas.Busy() {
 			n = fitting(segments, busyPutBytes)
-			c.replicas.Pace(ctx, int(sizeOf(segments[:n])))
 		}
 		// A copy outruns the measurements of the disk, and must leave the room in which files are repacked.
 		if free, err := c.host.Disk.Free(); err != nil || free < c.replicas.Space().Needed {

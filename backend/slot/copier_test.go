@@ -16,26 +16,26 @@ import (
 	"chasqui/node/memdisk"
 )
 
-func TestOnlyABusyHostStoresCopiesInSmallStepsWithPauses(t *testing.T) {
+func TestOnlyABusyHostStoresCopiesInSmallSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startSearch(t, 1)
-		h, records, number := r.leader(), bytes.Repeat([]byte{1}, busyPutBytes), uint64(0)
-		// store returns at how many moments four segments were written.
-		store := func() int {
-			moments, segments := map[time.Time]bool{}, make([]queue.Segment, 4)
+		h, records, number := r.leader(), bytes.Repeat([]byte{1}, busyPutBytes/2+1), uint64(0)
+		// store returns with how many syncs four segments were stored.
+		store := func() (syncs int) {
+			segments := make([]queue.Segment, 4)
 			for i := range segments {
 				number++
 				segments[i] = segmentOf(number, records)
 			}
 			h.disk.SetFault(func(op memdisk.Op) error {
-				if op.Kind == memdisk.OpWrite && segmentstore.IsFile(op.Name) {
-					moments[time.Now()] = true
+				if op.Kind == memdisk.OpSync && segmentstore.IsFile(op.Name) {
+					syncs++
 				}
 				return nil
 			})
 			defer h.disk.SetFault(nil)
-			require.NoError(t, (&copier{Slot: h.Slot}).putGently(t.Context(), segments))
-			return len(moments)
+			require.NoError(t, (&copier{Slot: h.Slot}).putGently(segments))
+			return syncs
 		}
 		r.sleep(time.Second)
 		require.Equal(t, 1, store())
@@ -59,7 +59,7 @@ func TestACopyLeavesTheRoomInWhichFilesAreRepacked(t *testing.T) {
 		r.sleep(time.Second)
 		var err error
 		for number := uint64(1); err == nil; number++ { // between two measurements
-			err = (&copier{Slot: h.Slot}).putGently(t.Context(), []queue.Segment{segmentOf(number, records)})
+			err = (&copier{Slot: h.Slot}).putGently([]queue.Segment{segmentOf(number, records)})
 		}
 		require.ErrorIs(t, err, node.ErrDiskFull)
 		free, err := h.disk.Free()

@@ -62,7 +62,7 @@ func (c *copies) limit() int64 {
 	return c.perSecond
 }
 
-// pace waits until this host may copy so many bytes, or until stop is closed.
+// pace waits until this host may give so many bytes, or until stop is closed.
 func (c *copies) pace(bytes int, stop <-chan struct{}) {
 	if limit := c.limit(); limit > 0 {
 		_ = c.limiter.takeAt(limit, bytes, stop) // it fails only if stop is closed
@@ -84,9 +84,6 @@ func (c *copies) give(read func() ([]byte, error), stop <-chan struct{}) ([]byte
 
 // Busy reports whether clients keep this host's journal busy.
 func (n *Groups) Busy() bool { return n.copies.limit() > 0 }
-
-// Pace waits until this host may store so many bytes of a copy, or until ctx ends.
-func (n *Groups) Pace(ctx context.Context, bytes int) { n.copies.pace(bytes, ctx.Done()) }
 
 // InTurn calls fetch as soon as few enough other replicas of this host fetch files, and returns its error or the error
 // of ctx. A long copy must take many short turns.
