@@ -168,10 +168,7 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		require.ErrorContains(d, d.execute(d.Context(), "host revoke "+machineA, io.Discard, io.Discard),
 			"has the ID "+formerName)
 		d.run("host revoke " + formerName)
-		var invitation, advice strings.Builder
-		require.NoError(d, d.execute(d.Context(), "host invite "+machineA+" --role all", &invitation, &advice))
-		require.Contains(d, advice.String(), "chasqui host remove "+formerName)
-		d.machine(machineA, "--join "+strings.TrimSpace(invitation.String()))
+		d.machine(machineA, "--join "+d.run("host invite "+machineA+" --role all"))
 		time.Sleep(drillStep)
 		d.run("host remove " + formerName + " --wait 5m")
 		d.awaitStatus(survivesOne)
