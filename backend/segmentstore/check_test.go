@@ -85,7 +85,7 @@ func TestAFileWithoutATableStaysUntilItsSegmentsAreBackOrItsRoomIsNeeded(t *test
 		require.Equal(t, 14, s.countIntact(all))
 		if needsRoom {
 			require.Positive(t, s.Wasted())
-			removed, err := s.Repack(0)
+			removed, err := s.RemoveGarbage()
 			require.NoError(t, err)
 			require.True(t, removed)
 		} else {

@@ -28,10 +28,6 @@ func (s *Store) Wasted() (bytes int64) {
 func (s *Store) Repack(bytesMax int64) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if number, found := s.findGarbage(); found {
-		err := s.remove(number)
-		return err == nil, err
-	}
 	number, found := s.emptiest(bytesMax)
 	if !found {
 		return false, nil
@@ -44,8 +40,11 @@ func (s *Store) Repack(bytesMax int64) (bool, error) {
 	return s.compact(number)
 }
 
-// findGarbage returns a file that has no table at a second look either. The caller holds writing.
-func (s *Store) findGarbage() (number uint64, found bool) {
+// RemoveGarbage removes a file that has no table at a second look either, and reports whether there was one. The file
+// may still hold intact records, so the caller must know that other hosts have the missing segments.
+func (s *Store) RemoveGarbage() (bool, error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	isGarbage := func(number uint64) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -54,11 +53,12 @@ func (s *Store) findGarbage() (number uint64, found bool) {
 	for _, number := range s.unread() {
 		if isGarbage(number) {
 			if s.index(number); isGarbage(number) {
-				return number, true
+				err := s.remove(number)
+				return err == nil, err
 			}
 		}
 	}
-	return 0, false
+	return false, nil
 }
 
 // emptiest returns the file to repack. A file with a damaged segment could not be removed. The caller holds writing.

@@ -70,7 +70,7 @@ type content struct {
 	// bytes is the size of all segments, and used the size of the live ones.
 	bytes, used int64
 	// unread says that the table could not be read. Another attempt may find it well, so the file stays while the store
-	// lacks a segment. garbage says that the disk gave other bytes in place of the table. Such a file yields to Repack.
+	// lacks a segment. garbage says that the disk gave other bytes in place of the table. See RemoveGarbage.
 	unread, garbage bool
 	// suspectedAt is when its segments were last added to Store.suspects.
 	suspectedAt time.Time

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
@@ -72,6 +73,33 @@ func TestACopyWithoutItsFilesSaysSoUntilOneRepairHasMadeItWhole(t *testing.T) {
 	require.Eventually(t, hurt.repaired.Load, time.Minute, time.Millisecond)
 	require.Empty(t, hurt.missingSegments())
 	require.False(t, saysSo())
+}
+
+func TestAShortDiskKeepsAFileWithoutATableUnlessPeersGiveItsSegments(t *testing.T) {
+	for _, hosts := range []int{1, 3} {
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}[:hosts]
+		slots, stop := startOn(t, disks)
+		at := leaderOf(t, slots)
+		fill(t, slots, slots[at], 200)
+		slots[at].cutLog(t)
+		for _, end := range stop {
+			end()
+		}
+		file := slots[at].filesOf(t, ".runs")[0]
+		require.NoError(t, disks[at].Corrupt(file, 0, slices.Repeat([]byte{1}, 1<<16)))
+		disks[at].SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpWrite && segmentstore.IsFile(op.Name) {
+				return node.ErrDiskFull
+			}
+			return nil
+		})
+		slots, _ = startOn(t, disks)
+		hurt := slots[at]
+		require.Eventually(t, hurt.repaired.Load, time.Minute, time.Millisecond)
+		hurt.limits.Budget.SetDisk(budget.Disk{})
+		hurt.repackFile()
+		require.Equal(t, hosts == 1, slices.Contains(hurt.filesOf(t, ".runs"), file), "%d hosts", hosts)
+	}
 }
 
 // leaveBehind returns the disks of a stopped slot with a backlog. The follower behind has missed what meanwhile does,

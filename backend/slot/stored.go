@@ -207,7 +207,14 @@ func (s *Slot) repackFile() (again bool) {
 		return true
 	}
 	defer host.Repacking.Store(false)
-	freed, err := s.store.Repack(s.replicas.Space().Free / 2)
+	var freed bool
+	var err error
+	if s.fetched.Load() > 0 && s.lacking.Load() == 0 { // peers give what this copy lacks
+		freed, err = s.store.RemoveGarbage()
+	}
+	if !freed && err == nil {
+		freed, err = s.store.Repack(s.replicas.Space().Free / 2)
+	}
 	if err != nil {
 		s.host.Log.Warn("the space of old messages could not be freed; trying again later", "slot", s.number, "error", err)
 	}
