@@ -56,6 +56,7 @@ func TestARunningReplicaWritesALostSnapshotAgain(t *testing.T) {
 		for _, meta := range metas {
 			require.NoError(t, hurt.disk.Remove(path.Join(hurt.replica.snapshots.dir, meta.ID)))
 		}
+		require.NoError(t, hurt.disk.Remove(hurt.replica.snapshots.dir))
 		time.Sleep((folderRounds + 2) * cfg.CheckInterval)
 		hurt.stop()
 		hurt.start()
