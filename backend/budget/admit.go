@@ -1,6 +1,10 @@
 package budget
 
-import "slices"
+import (
+	"slices"
+
+	"chasqui/backend/queue"
+)
 
 // This file says what a queue may add.
 
@@ -139,6 +143,11 @@ func (p *Plan) disksRefuse(queueID uint64, g Group, exceeds func(Share) bool) bo
 		}
 	}
 	return refusing > 0 && len(g.Heard)-refusing <= g.Voters/2
+}
+
+// FillsDiskShare reports whether a queue's share of this host's disk has no room for the largest message.
+func (p *Plan) FillsDiskShare(queueID uint64) bool {
+	return !p.disk.share(queueID).Fits(queue.BodyBytesMax)
 }
 
 // Size is what a migrating partition has yet to bring, in bytes.

@@ -43,7 +43,8 @@ func TestSharesOfLargeDisksBeginWithTheLevel(t *testing.T) {
 		}
 		upgrade(hosts...)
 		require.Empty(t, hosts[1].problem(health.LimitAhead))
-		require.Contains(t, hosts[1].problem(health.DiskLow), "Largest queues: 1/q1 ")
+		require.Regexp(t, `Largest queues: 1/q1 \(\d+ MiB, its share is full\), 1/q2 \(\d+ MiB\)`,
+			hosts[1].problem(health.DiskLow))
 		require.Zero(t, w.fill(1, 1, 10, queue.Send{}))
 		require.Equal(t, 1, w.fill(2, 1, 10, queue.Send{}))
 		hosts[1].leave(100 << 30)

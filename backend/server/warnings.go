@@ -108,6 +108,8 @@ func (s *Server) describeHolders(r budget.Resource) string {
 		}
 		if h.Deleted {
 			size += ", deleted"
+		} else if r == budget.OnDisk && s.budget.Plan().FillsDiskShare(h.Queue) {
+			size += ", its share is full"
 		}
 		name, _ := caps.DisplayName(h.Name)
 		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, name, size))
