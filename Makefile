@@ -195,7 +195,7 @@ release-check: packages docs ## try also a release from a tag, arm64, the docume
 	deploy/try-release
 	cd deploy/kubernetes && go vet . && go test -c -o ../../bin/chart.test .
 	cd deploy/kubernetes && CHASQUI_IMAGE=$$(ls $(CURDIR)/dist/chasqui-*-image-*.tar) \
-		unshare --net --mount --pid --fork --kill-child $(CURDIR)/bin/chart.test -test.v
+		unshare --net --mount --pid --fork --kill-child sh -c 'ip link set lo up && $(CURDIR)/bin/chart.test -test.v'
 
 check: lint wasm race failpoints test test-all ## everything that must pass, with the race detector
 
