@@ -81,6 +81,8 @@ var apart = []struct {
 	{"tiebreaker", "virtual-ips stale-vip no-peer", "machines that share a virtual IP are in one zone"},
 	{"tiebreaker", "lost-catalog", "the product refuses to go on without two of its first three machines"},
 	{"five-replicas uneven-zones", "serve tiebreaker outer-links", "they are drawn for hosts with single roles"},
+	{"uneven-zones", "calm lost-keyring", "its host stays dead, and these endings begin when all faults have ended"},
+	{"uneven-zones", "metadata-replaced", "its host stays dead, and after a replacement no backend host may be missed"},
 	{"five-replicas", "cells cell-removed lost-cell", "further cells have three backend hosts"},
 	{"five-replicas", "lost-hosts", "five replicas survive the loss of two hosts"},
 	{"release", "tiebreaker five-replicas", "releases lack it, or have known bugs in it"},
