@@ -168,6 +168,12 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 		require.ErrorContains(d, d.execute(d.Context(), "host revoke "+machineA, io.Discard, io.Discard),
 			"has the ID "+formerName)
 		d.run("host revoke " + formerName)
+		terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0) // only people get advice
+		require.NoError(d, err)
+		defer terminal.Close()
+		var advice strings.Builder
+		require.NoError(d, d.execute(d.Context(), "host invite "+machineA+" --role all", terminal, &advice))
+		require.Contains(d, advice.String(), "chasqui host remove "+formerName)
 		d.machine(machineA, "--join "+d.run("host invite "+machineA+" --role all"))
 		time.Sleep(drillStep)
 		d.run("host remove " + formerName + " --wait 5m")
