@@ -124,13 +124,17 @@ const ruleUpgraded, upgradeTime = "level-rises", time.Minute
 // OtherIsLater reports whether the other version is the later one.
 func (v *Versions) OtherIsLater() bool { return v.Scenario.Versions == scenario.VersionNext }
 
-// CompleteUpgrade gives all hosts the later version, and waits until the level has risen. No fault must be left.
+// CompleteUpgrade gives all hosts the later version, and waits until the level has risen. No fault must be left. If no
+// format has changed since a release, both versions have the same level, and it waits only for the restarts.
 func (v *Versions) CompleteUpgrade() error {
 	if v.Other() == nil || v.Restored {
 		return nil
 	}
 	v.cluster.Tell(nil, "operator", "all hosts get the later version")
 	v.Exchange(slices.DeleteFunc(v.cluster.Servers(), func(m *Member) bool { return m.NextIsOther == v.OtherIsLater() }))
+	if v.Release.Level == level.Newest {
+		return v.awaitRestarts()
+	}
 	v.Checked[ruleUpgraded]++
 	risen := func() bool { return v.level > v.earlierLevel() }
 	if err := v.Await(ruleUpgraded, upgradeTime, risen, func() string {
@@ -140,6 +144,19 @@ func (v *Versions) CompleteUpgrade() error {
 		return err
 	}
 	return v.Pass(FrontendRestartTime)
+}
+
+// awaitRestarts waits until no host runs the release any more, and balancers use the restarted frontends.
+func (v *Versions) awaitRestarts() error {
+	runsRelease := func(m *Member) bool { return m.RanOther && m.Host.Running() }
+	replaced := func() bool { return !slices.ContainsFunc(v.cluster.Servers(), runsRelease) }
+	problem := func() string {
+		return fmt.Sprintf("a host still runs the release %v after it was told to stop", upgradeTime)
+	}
+	if err := v.Await(ruleUpgraded, upgradeTime, replaced, problem); err != nil {
+		return err
+	}
+	return v.Pass(RestartAfter + FrontendRestartTime)
 }
 
 // FrontendRestartTime is how long a frontend that was told to stop may take until balancers use it again: its time to
