@@ -54,6 +54,13 @@
 // The constants of package feature are the levels (protocol versions) from which a rule applies. Below its level the
 // old rule stays, so that replicas of two versions agree.
 //
+// # Compile time
+//
+// Commands, results and other exported types must not have a method that takes a message or a partition, not even an
+// unexported one. The compiler would follow it to the generic sets of a partition, and compile these again in each
+// package that uses the type. Make it a method of the message instead. TestGenericCodeIsCompiledInFewPackages in
+// cmd/chasqui checks this.
+//
 // # Reading order
 //
 // command.go and result.go (what goes in and out), kinds.go (the table of commands), state.go (Apply), session.go (why

@@ -467,7 +467,9 @@ var kinds = map[Code]kind{
 			"rights CAP_NET_ADMIN and CAP_NET_RAW, an interface in the network of the address, and the port."},
 }
 
-// Codes returns all codes, in order.
+// Codes returns all codes, in order. If it could be inlined, each importer would compile the generic sort again.
+//
+//go:noinline
 func Codes() []Code { return slices.Sorted(maps.Keys(kinds)) }
 
 // Severity returns how bad problems of the code are. A code that this program does not know is critical.

@@ -51,8 +51,9 @@ func (b *By[T]) read() map[labels]*T {
 	return nil
 }
 
-// each calls f for all, in the order of their labels.
-func (b *By[T]) each(f func(labels []string, of *T)) {
+// each calls f for all counters or histograms of b, in the order of their labels. It is not a method, because every
+// package that uses a By compiles all its methods again, and with this one a whole sorting algorithm.
+func each[T atomic.Uint64 | Histogram](b *By[T], f func(labels []string, of *T)) {
 	all := b.read()
 	for _, key := range slices.SortedFunc(maps.Keys(all), func(a, b labels) int {
 		return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(a[1], b[1]))
@@ -63,12 +64,12 @@ func (b *By[T]) each(f func(labels []string, of *T)) {
 
 // AddCounters adds the counters of all labels.
 func (p *Page) AddCounters(name string, by *By[atomic.Uint64]) {
-	by.each(func(labels []string, n *atomic.Uint64) { p.Add(name, float64(n.Load()), labels[:p.labelsOf(name)]...) })
+	each(by, func(labels []string, n *atomic.Uint64) { p.Add(name, float64(n.Load()), labels[:p.labelsOf(name)]...) })
 }
 
 // AddHistograms adds the histograms of all labels.
 func (p *Page) AddHistograms(name string, by *By[Histogram]) {
-	by.each(func(labels []string, h *Histogram) { p.AddHistogram(name, h, labels[:p.labelsOf(name)]...) })
+	each(by, func(labels []string, h *Histogram) { p.AddHistogram(name, h, labels[:p.labelsOf(name)]...) })
 }
 
 // labelsOf returns how many labels the table has for a metric.
