@@ -17,15 +17,20 @@ export CGO_ENABLED = 0
 race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
+# All targets, the scripts in .ci and package sim/bugs compile with the same flags, so that they share Go's build cache.
+# Tables for debuggers take a sixth of the compile time, and stack traces and profiles do not need them. DEBUG=1 adds them.
+SHARED_FLAGS := -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false)
+export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(SHARED_FLAGS)
+
 .DEFAULT_GOAL := help
 .PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## build bin/chasqui
-	@[ -e bin/chasqui ] || echo "The first build takes up to two minutes on two free cores. Later ones take seconds."
-	go build -o bin/chasqui ./cmd/chasqui
+build: ## build bin/chasqui; DEBUG=1 for a debugger
+	@[ -e bin/chasqui ] || echo "The first build takes a minute or two on two free cores. Later ones take seconds."
+	go build $(if $(DEBUG),,-ldflags=-w) -o bin/chasqui ./cmd/chasqui
 
 run: build ## build, then run the whole system in one process on 127.0.0.1:9324
 	bin/chasqui dev
@@ -180,8 +185,6 @@ install: ## put the program, its manual page and completion below /usr/local: PR
 module: ## make a tag from which "go install" works: MODULE=example.org/you/chasqui VERSION=v0.1.0
 	@deploy/module "$(MODULE)" "$(VERSION)"
 
-# The programs of a release then use again what bin/chasqui has compiled.
-release: export GOFLAGS := $(GOFLAGS) -trimpath
 release: build ## make the program, packages, images and the chart in dist, with checksums: ARCHITECTURES="amd64 arm64"
 	deploy/release $(or $(ARCHITECTURES),amd64 arm64)
 

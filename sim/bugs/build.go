@@ -7,11 +7,16 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // ForSimulator is the environment in which the go command builds for the simulator.
 var ForSimulator = []string{"GOOS=wasip1", "GOARCH=wasm"}
+
+// sharedFlags are the flags with which the Makefile compiles. With the same flags, builds share Go's build cache, and a
+// seed has the same binary whether or not make has started the simulator.
+func sharedFlags() []string { return []string{"-trimpath", "-gcflags=all=-dwarf=false"} }
 
 // Build builds the product for the simulator, that is for wasip1, with the Aids and with bugs planted: source is its
 // folder, workDir one for what Overlay writes, out the file to make. Errors come from Overlay or from the compiler.
@@ -54,7 +59,7 @@ func Compile(source, out string, environment []string, flags ...string) error {
 	if err != nil {
 		return fmt.Errorf("find %s: %w", out, err)
 	}
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-o", out}, flags...)
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", out}, sharedFlags(), flags)
 	command := exec.Command("go", append(args, "./cmd/chasqui")...)
 	command.Dir = source
 	command.Env = append(os.Environ(), environment...)
@@ -90,9 +95,10 @@ func FoundByTest(source, workDir string, bug *Bug) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	command := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+bug.Test+"$",
-		"./"+cmp.Or(bug.Package, path.Dir(bug.Hunks[0].File)))
+	args := append([]string{"test", "-vet=off", "-overlay", overlay, "-run", "^" + bug.Test + "$"}, sharedFlags()...)
+	command := exec.Command("go", append(args, "./"+cmp.Or(bug.Package, path.Dir(bug.Hunks[0].File)))...)
 	command.Dir = source
+	command.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the Makefile
 	text, err := command.CombinedOutput()
 	if err != nil && !strings.Contains(string(text), "--- FAIL: "+bug.Test) {
 		return false, fmt.Errorf("run %s with %s: %w\n%s", bug.Test, bug.Name, err, text)
