@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -56,9 +57,9 @@ func (m *fakeMachine) Call(_ context.Context, address string, method rpc.Method,
 		Edge: metadata.EdgeViews{{EdgeInfo: info}}, Backends: []metadata.BackendStatus{backend}}), nil
 }
 
-// drain does what "chasqui host drain" does.
+// drain does what "chasqui host drain" does. It must be called in virtual time.
 func (m *fakeMachine) drain(t *testing.T) error {
-	host := nodetest.RealHost(t)
+	host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
 	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	m.control = listener.Addr().String()
@@ -82,30 +83,38 @@ func (m *fakeMachine) drain(t *testing.T) error {
 }
 
 func TestAHostThatRestartsIsDrainedAgain(t *testing.T) {
-	machine := &fakeMachine{restarts: true}
-	require.NoError(t, machine.drain(t))
-	require.EqualValues(t, 2, machine.requests.Load())
-	require.True(t, machine.drained.Load())
+	synctest.Test(t, func(t *testing.T) {
+		machine := &fakeMachine{restarts: true}
+		require.NoError(t, machine.drain(t))
+		require.EqualValues(t, 2, machine.requests.Load())
+		require.True(t, machine.drained.Load())
+	})
 }
 
 func TestADrainWaitsIfAnotherHostFailsWhileClientsLeave(t *testing.T) {
-	for _, restarts := range []bool{false, true} {
-		machine := &fakeMachine{restarts: restarts, obstacle: "slot 0 would stop without it"}
-		require.ErrorContains(t, machine.drain(t), machine.obstacle)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, restarts := range []bool{false, true} {
+			machine := &fakeMachine{restarts: restarts, obstacle: "slot 0 would stop without it"}
+			require.ErrorContains(t, machine.drain(t), machine.obstacle)
+		}
+	})
 }
 
 func TestBothChecksOfADrainShareOneLimit(t *testing.T) {
-	machine := &fakeMachine{obstacle: "slot 0 would stop without it"}
-	machine.busy.Store(3) // this leaves time for five more pauses
-	require.ErrorContains(t, machine.drain(t), machine.obstacle)
-	require.LessOrEqual(t, machine.asked.Load(), int32(8))
+	synctest.Test(t, func(t *testing.T) {
+		machine := &fakeMachine{obstacle: "slot 0 would stop without it"}
+		machine.busy.Store(3) // this leaves time for five more pauses
+		require.ErrorContains(t, machine.drain(t), machine.obstacle)
+		require.LessOrEqual(t, machine.asked.Load(), int32(8))
+	})
 }
 
 func TestADrainRepeatsItsLastCheckAfterAnError(t *testing.T) {
-	machine := &fakeMachine{failures: 1}
-	require.NoError(t, machine.drain(t))
-	require.EqualValues(t, 3, machine.asked.Load())
+	synctest.Test(t, func(t *testing.T) {
+		machine := &fakeMachine{failures: 1}
+		require.NoError(t, machine.drain(t))
+		require.EqualValues(t, 3, machine.asked.Load())
+	})
 }
 
 func TestADrainWaitsIfAMetadataHostFailsMeanwhile(t *testing.T) {
