@@ -53,6 +53,9 @@ func TestBodiesWaitOnTheDiskInEveryState(t *testing.T) {
 		"at most once": {queue.Settings{Delivery: queue.AtMostOnce}, queue.Send{DelayMs: 60_000, Group: "t"}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "plain" && name != "delay" {
+				t.Skip("each backlog has 24 MB, so -short runs a sample")
+			}
 			withEvictions(t, func(t *testing.T, w *shortage) {
 				w.create(1, shape.settings)
 				require.Equal(t, messages, w.fill(1, messages, size, shape.like))
@@ -101,7 +104,11 @@ func TestTenantsAtTheirConcurrencyHoldUpNoOthers(t *testing.T) {
 			require.Equal(t, each, w.flood(1, each, queue.Send{Group: fmt.Sprint(i)}))
 		}
 		last := map[string]uint64{}
-		for range 200 {
+		rounds := 200
+		if testing.Short() {
+			rounds = 20
+		}
+		for range rounds {
 			held := w.hold(1, time.Hour)
 			require.Equal(t, tenants, len(held))
 			for _, m := range held {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
+	"chasqui/node/nodetest"
 )
 
 var deadPartition = queue.PartitionID{Queue: 2}
@@ -90,37 +92,40 @@ func TestSlotsMoveMessages(t *testing.T) {
 
 // A search takes seconds, and there may be a hundred partitions whose messages go to such a queue.
 func TestAQueueThatCannotBeFoundIsSearchedForOnceInARound(t *testing.T) {
-	const sources = 10
-	w := newWorld(t)
-	w.records.lost, w.records.searches = "lost", make(chan struct{})
-	w.records.set("dead", deadQueue(2, 1, 1))
-	w.do(queue.Command{Kind: queue.KindConfigure, Partition: deadPartition, Settings: &queue.Settings{Name: "dead",
-		Version: 1, RetentionMs: 345_600_000}}, 0)
-	giveUp := func(id uint64, target string) {
-		from := queue.PartitionID{Queue: id}
-		w.do(queue.Command{Kind: queue.KindConfigure, Partition: from, Settings: &queue.Settings{Name: "q", Version: 1,
-			RetentionMs: 345_600_000,
-			Redrive: queue.Redrive{MaxReceives: 1, Target: queue.Target{Account: "1", Name: target},
-				SourceARN: "arn:aws:sqs:r:1:q"}}}, 0)
-		w.do(queue.Command{Kind: queue.KindSend, Partition: from, SettingsVersion: 1,
-			Sends: []queue.Send{{Body: []byte("x")}}}, 0)
-		for range 2 {
-			w.do(queue.Command{Kind: queue.KindReceive, Partition: from, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}, 0)
+	synctest.Test(t, func(t *testing.T) {
+		const sources = 10
+		w := newWorldOn(t, nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork)), 4<<20, stateBytesMax)
+		w.records.lost, w.records.searches = "lost", make(chan struct{})
+		w.records.set("dead", deadQueue(2, 1, 1))
+		w.do(queue.Command{Kind: queue.KindConfigure, Partition: deadPartition, Settings: &queue.Settings{Name: "dead",
+			Version: 1, RetentionMs: 345_600_000}}, 0)
+		giveUp := func(id uint64, target string) {
+			from := queue.PartitionID{Queue: id}
+			w.do(queue.Command{Kind: queue.KindConfigure, Partition: from, Settings: &queue.Settings{Name: "q",
+				Version: 1, RetentionMs: 345_600_000,
+				Redrive: queue.Redrive{MaxReceives: 1, Target: queue.Target{Account: "1", Name: target},
+					SourceARN: "arn:aws:sqs:r:1:q"}}}, 0)
+			w.do(queue.Command{Kind: queue.KindSend, Partition: from, SettingsVersion: 1,
+				Sends: []queue.Send{{Body: []byte("x")}}}, 0)
+			for range 2 {
+				w.do(queue.Command{Kind: queue.KindReceive, Partition: from, SettingsVersion: 1,
+					Receive: &queue.Receive{Max: 1}}, 0)
+			}
 		}
-	}
-	for i := range sources { // the first search waits meanwhile
-		giveUp(uint64(10+i), "lost")
-	}
-	giveUp(10+sources, "dead")
-	searches := 0
-	require.Eventually(t, func() bool {
-		select {
-		case <-w.records.searches:
-			searches++
-		default:
+		for i := range sources { // the first search waits meanwhile
+			giveUp(uint64(10+i), "lost")
 		}
-		stats, err := w.client.Stats(t.Context(), slot0, deadPartition)
-		return err == nil && stats.Visible == 1
-	}, patience, time.Millisecond)
-	require.LessOrEqual(t, searches, 3)
+		giveUp(10+sources, "dead")
+		searches := 0
+		require.Eventually(t, func() bool {
+			select {
+			case <-w.records.searches:
+				searches++
+			default:
+			}
+			stats, err := w.client.Stats(t.Context(), slot0, deadPartition)
+			return err == nil && stats.Visible == 1
+		}, patience, 10*time.Millisecond)
+		require.LessOrEqual(t, searches, 3)
+	})
 }
