@@ -20,7 +20,7 @@ import (
 // TestTheNaiveQueueAgrees gives random commands to a state machine, and has the simulator's naive queue check its
 // answers. Both must have the same rules for turns, moves between queues and move tasks.
 func TestTheNaiveQueueAgrees(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range uint64(auditedSeeds()) {
 		run := newAuditedRun(seed)
 		run.drawLevel()
 		for range 300 {
@@ -31,11 +31,20 @@ func TestTheNaiveQueueAgrees(t *testing.T) {
 	}
 }
 
+// auditedSeeds returns how many random runs the naive queue checks in one test.
+func auditedSeeds() int {
+	if testing.Short() {
+		return 25
+	}
+	return 100
+}
+
 // TestTheNaiveQueueAgreesOnSchedules has a queue with schedules, which people delete, and whose next times the leader
 // tells late, twice or never. It migrates, and gets schedules from a backup.
 func TestTheNaiveQueueAgreesOnSchedules(t *testing.T) {
 	copies := 0
-	for seed := range uint64(100) {
+	seeds := auditedSeeds()
+	for seed := range uint64(seeds) {
 		r := newAuditedRun(seed)
 		id := queue.PartitionID{Queue: 13}
 		r.machines[0].Level, r.machines[1].Level = level.Newest, level.Newest
@@ -105,7 +114,7 @@ func TestTheNaiveQueueAgreesOnSchedules(t *testing.T) {
 		verdict := linearizability.Audit(r.entries, nil)
 		require.Empty(t, verdict.Violations, "seed %d", seed)
 	}
-	require.Greater(t, copies, 3000) // half of them if none went on
+	require.Greater(t, copies, 30*seeds) // half of them if none went on
 }
 
 // auditedRun is a state with a queue, its dead-letter queue and a log with a group, and a log of the applied commands.
@@ -379,7 +388,7 @@ func (r *auditedRun) task() {
 
 // A FIFO queue and one that delivers exactly once get more partitions while they are used.
 func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range uint64(auditedSeeds()) {
 		r := newAuditedRun(seed)
 		r.drawLevel()
 		settings := queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1, Delivery: queue.ExactlyOnce,

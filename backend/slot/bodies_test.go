@@ -20,6 +20,7 @@ func (s *Slot) evictEight(t *testing.T) {
 }
 
 func TestADamagedBodyComesFromAnotherHost(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	at := leaderOf(t, slots)
 	awaitLevel(t, slots)

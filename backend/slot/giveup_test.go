@@ -80,6 +80,7 @@ func (s *Slot) receiveNumbers(t *testing.T, last uint64) (numbers []uint64) {
 
 // No host has any stored segment whole, and consumers notice nothing.
 func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300
@@ -99,6 +100,7 @@ func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
 // Two segments are damaged at the same byte on all hosts. The queue goes on without them only if an operator wants it,
 // and if no host may yet have them.
 func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300

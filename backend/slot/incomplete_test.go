@@ -20,6 +20,7 @@ import (
 // A follower has 30 resident messages, and is down while they spill. Then the leader's segments rot, and the third host
 // is down. The slot needs the follower, and the follower needs a snapshot.
 func TestLostSegmentsStopNoOtherQueue(t *testing.T) {
+	t.Parallel()
 	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
 	slots, stop := startOn(t, disks, noTrailingLog)
 	at := leaderOf(t, slots)
@@ -98,6 +99,7 @@ func messagesIn(t *testing.T, disk *memdisk.Disk, folder string) (messages int) 
 
 // The leader may have reloaded a segment, and spilled its messages again into the segment that is lost.
 func TestSegmentsThatTheLeaderHasDroppedAreSetAside(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	at := leaderOf(t, slots)
 	fill(t, slots, slots[at], 200)
@@ -111,6 +113,7 @@ func TestSegmentsThatTheLeaderHasDroppedAreSetAside(t *testing.T) {
 }
 
 func TestOnlyAVoterGoesOnWithoutASegment(t *testing.T) {
+	t.Parallel()
 	const number = 65536
 	disks := []*memdisk.Disk{memdisk.New(), memdisk.New()}
 	slots, _ := startOn(t, disks, func(c *replication.Config) {

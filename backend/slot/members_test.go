@@ -141,6 +141,7 @@ func (s *Slot) rot(t *testing.T, disk *memdisk.Disk) {
 
 // The leader's copies of all stored messages rot. It gets them from another host, and consumers notice nothing.
 func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	at := leaderOf(t, slots)
 	leader := slots[at]
@@ -167,6 +168,7 @@ func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 // A follower needs the segments of a snapshot, and both its own copies and the leader's have rotted. The third host has
 // them.
 func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
+	t.Parallel()
 	slots, disks := startThree(t)
 	at := leaderOf(t, slots)
 	leader, follower := slots[at], slots[(at+1)%3]

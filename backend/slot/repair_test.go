@@ -44,6 +44,7 @@ func (s *Slot) cutLog(t *testing.T) {
 }
 
 func TestACopyWithoutItsFilesSaysSoUntilOneRepairHasMadeItWhole(t *testing.T) {
+	t.Parallel()
 	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
 	slots, stop := startOn(t, disks)
 	at := leaderOf(t, slots)
@@ -76,6 +77,7 @@ func TestACopyWithoutItsFilesSaysSoUntilOneRepairHasMadeItWhole(t *testing.T) {
 }
 
 func TestAShortDiskKeepsAFileWithoutATableUnlessPeersGiveItsSegments(t *testing.T) {
+	t.Parallel()
 	for _, hosts := range []int{1, 3} {
 		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}[:hosts]
 		slots, stop := startOn(t, disks)
@@ -123,6 +125,7 @@ func leaveBehind(t *testing.T, meanwhile func(leader *Slot)) (disks []*memdisk.D
 }
 
 func TestAnInstallReadsNoSegmentThatTheReplicaHasStored(t *testing.T) {
+	t.Parallel()
 	disks, _, behind := leaveBehind(t, func(*Slot) {})
 	var reads atomic.Int64
 	disks[behind].SetFault(func(op memdisk.Op) error {
@@ -156,6 +159,7 @@ func TestPrefetchedSegmentsStayUntilTheReplicaHasCaughtUp(t *testing.T) {
 }
 
 func TestAReplicaThatIsBehindFreesOnlyWhatAWholeLeaderHasDropped(t *testing.T) {
+	t.Parallel()
 	disks, at, behind := leaveBehind(t, func(leader *Slot) {
 		receive := queue.Command{Kind: queue.KindReceive, SettingsVersion: 1,
 			Receive: &queue.Receive{Max: 10, VisibilityMs: 60_000}}

@@ -54,7 +54,11 @@ func TestSearch(t *testing.T) {
 		})
 	}
 	if *searchFor == 0 {
-		for _, seed := range gateSeeds {
+		seeds := gateSeeds
+		if testing.Short() {
+			seeds = gateSeeds[:1]
+		}
+		for _, seed := range seeds {
 			try(seed)
 		}
 		return

@@ -106,6 +106,9 @@ func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
 
 // A segment that no host can read waits for an operator, and the others open in time.
 func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it simulates seven hours of a slot")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const messages, apart = 100, 4 * time.Minute
 		s := startWithReminders(t, messages, apart)
