@@ -225,7 +225,11 @@ func (x *trial) check(settled bool) {
 }
 
 func TestNoAcknowledgedMessageIsLost(t *testing.T) {
-	for seed := range uint64(600) {
+	seeds := uint64(600)
+	if testing.Short() {
+		seeds = 150
+	}
+	for seed := range seeds {
 		copies := 1 + int(seed%3)
 		x := newTrial(t, 3+int(seed%2), copies, seed)
 		for range 150 {

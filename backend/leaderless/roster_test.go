@@ -198,7 +198,11 @@ func (c *crowd) use(h *crowdHost) {
 
 func TestAMessageHasTwoConsumersOnlyAroundAHostThatWasGivenUp(t *testing.T) {
 	twice, times := 0, 0
-	for seed := range uint64(250) {
+	seeds := uint64(250)
+	if testing.Short() {
+		seeds = 60
+	}
+	for seed := range seeds {
 		c := newCrowd(3+int(seed%2), seed)
 		for range 300 {
 			c.step(true)

@@ -285,13 +285,17 @@ func TestASettlementWaitsForTheCapture(t *testing.T) {
 // TestALogReturnsFromABackup restores a log in a new slot. Then each reader goes on where it was, and gets each message
 // once, with the time of its send.
 func TestALogReturnsFromABackup(t *testing.T) {
+	stepsMax := 40
+	if testing.Short() {
+		stepsMax = 20
+	}
 	rapid.Check(t, func(t *rapid.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
 			nowMs: 1_000_000,
 			next:  map[uint64]int{1: 0}}
 		l.state.Level, l.state.SegmentsOnDisk = feature.LogRestore, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
-		for range rapid.IntRange(1, 40).Draw(t, "steps") {
+		for range rapid.IntRange(1, stepsMax).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
 			l.step()
 			l.state.Level = feature.LogRestore // some steps make another state

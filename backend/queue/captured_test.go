@@ -14,6 +14,7 @@ import (
 // captures has all that was acknowledged before.
 func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 	several := 0
+	walks := walkCount()
 	for seed := range uint64(walks) {
 		w := newWalk(t, seed)
 		for _, s := range w.slots {

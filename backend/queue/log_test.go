@@ -25,13 +25,17 @@ type logTest struct {
 // TestReadersGetEverything lets readers receive at their own pace, go back, and lag behind what is in memory. Each must
 // get every message in order, whatever is on the disk, and also after the state was restored from a snapshot.
 func TestReadersGetEverything(t *testing.T) {
+	stepsMax := 60
+	if testing.Short() {
+		stepsMax = 25
+	}
 	rapid.Check(t, func(t *rapid.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
 			nowMs: 1_000_000,
 			next:  map[uint64]int{1: 0}}
 		l.state.Level, l.state.SegmentsOnDisk = feature.Migration, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
-		for range rapid.IntRange(1, 60).Draw(t, "steps") {
+		for range rapid.IntRange(1, stepsMax).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
 			l.step()
 			checkIndexes(t, l.state)

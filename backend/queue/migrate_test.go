@@ -336,6 +336,7 @@ func (w *walk) finish() {
 // be lost, stored twice or out of order, and never may two slots serve it.
 func TestMigrationsLoseNothing(t *testing.T) {
 	ended, given, sent := 0, 0, 0
+	walks := walkCount()
 	for seed := range uint64(walks) {
 		w := newWalk(t, seed)
 		func() {
@@ -356,8 +357,14 @@ func TestMigrationsLoseNothing(t *testing.T) {
 	require.Greater(t, sent, 4*walks)
 }
 
-// walks is how many there are. In 2,000 of them each rule of migrate.go was missed when it was left out.
-const walks = 300
+// walkCount returns how many walks a test makes. In 2,000 of them each rule of migrate.go was missed when it was left
+// out.
+func walkCount() int {
+	if testing.Short() {
+		return 60
+	}
+	return 300
+}
 
 // listMembers returns what a list of all queues shows of some partitions.
 func listMembers(s *State, members []PartitionID, nowMs int64) []PartitionStats {

@@ -30,6 +30,9 @@ func TestReliefEndsWhileSendsOvertakeIt(t *testing.T) {
 	}
 	for old, oldSend := range shapes {
 		for fresh, freshSend := range shapes {
+			if testing.Short() && old != fresh && old != "plain" {
+				continue
+			}
 			for limit, keep := range keeps {
 				for _, overtaking := range []int{1, 4} {
 					t.Run(fmt.Sprintf("%s/%s/%s/%d", old, fresh, limit, overtaking), func(t *testing.T) {
