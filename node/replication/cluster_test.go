@@ -35,6 +35,14 @@ func runVirtual(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
+// shortRunsOnly skips a case of a table with -short, unless it is among the kept cases.
+func shortRunsOnly(t *testing.T, name string, kept ...string) {
+	t.Helper()
+	if testing.Short() && !slices.Contains(kept, name) {
+		t.Skip("each case simulates minutes of a cluster, so -short runs a sample")
+	}
+}
+
 // hostOn returns a host that has a disk, and a network to itself.
 func hostOn(t *testing.T, disk node.Disk) node.Host {
 	host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))

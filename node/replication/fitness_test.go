@@ -148,6 +148,7 @@ func TestTheFittestHostLeadsAndKeepsLeading(t *testing.T) {
 		}, "host-1 host-2 host-3", "host-0: a write"},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
+			shortRunsOnly(t, name, "one link", "slow disk")
 			c := newFaultyCluster(t, test.size)
 			test.fault(c)
 			c.work(7 * time.Second) // clients need the rest of 10 s to find the leader
@@ -198,6 +199,7 @@ func TestALeaderStaysIfNoOtherHostIsFitter(t *testing.T) {
 		},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
+			shortRunsOnly(t, name, "most disks are slow", "a link between followers")
 			c := newFaultyCluster(t, 3)
 			term := c.hosts[0].replica.Status().Term
 			fault(t, c)
@@ -343,6 +345,7 @@ func TestAHostWhoseDiskStuttersGivesUpTheLeadership(t *testing.T) {
 	for _, times := range [][2]time.Duration{{2, 4}, {1, 3}, {2, 15}} {
 		stall, period := times[0]*time.Second, times[1]*time.Second
 		runVirtual(t, period.String(), func(t *testing.T) {
+			shortRunsOnly(t, period.String(), "4s")
 			c := newFaultyCluster(t, 3)
 			heal := c.stutter(stall, period, 0)
 			c.work(2*period + 6*time.Second)

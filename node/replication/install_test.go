@@ -18,6 +18,7 @@ func TestAFollowerTakesItsTimeForASnapshot(t *testing.T) {
 		"slowly": snapshotLastTimeout / 2, "with long breaks": 2 * snapshotLastTimeout,
 	} {
 		t.Run(name, func(t *testing.T) {
+			shortRunsOnly(t, name, "slowly")
 			synctest.Test(t, func(t *testing.T) {
 				c, leader, follower, want := newSlowFollower(t, restores)
 				time.Sleep(time.Duration(len(want)+4) * restores)

@@ -38,8 +38,12 @@ func TestSearch(t *testing.T) {
 		requirePlan(t, *searchSteps)
 		return
 	}
+	seeds := uint64(searchSeeds)
+	if testing.Short() {
+		seeds = 4
+	}
 	began, runs, broken := time.Now(), uint64(0), make(map[string]int)
-	for ; time.Since(began) < *searchFor || *searchFor == 0 && runs < searchSeeds; runs++ {
+	for ; time.Since(began) < *searchFor || *searchFor == 0 && runs < seeds; runs++ {
 		t.Run(fmt.Sprint(*searchFirst+runs), func(t *testing.T) {
 			plan := drawPlan(*searchFirst + runs)
 			failure := plan.run(t, 0)

@@ -267,6 +267,9 @@ func TestTheReserveLeavesASnapshotItsRoom(t *testing.T) {
 // the host gives up. The host writes many times what its journal holds, with snapshots larger than the least reserve,
 // and starts again and again.
 func TestAFullDiskIsNoEnd(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it copies gigabytes of journal and snapshots")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const segment, operation, state = 16 << 20, 256 << 10, 40
 		disk := memdisk.New()

@@ -60,6 +60,7 @@ func TestATiebreakerLeadsOnlyWhenItMust(t *testing.T) {
 		},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
+			shortRunsOnly(t, name, "one direction", "a leader chooses its successor")
 			c := newFaultyCluster(t, 3)
 			c.hosts[0].node.BecomeTiebreaker()
 			c.requireLeaderStays(t, soon, sites)
