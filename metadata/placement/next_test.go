@@ -583,7 +583,11 @@ func (g *group) step(t *testing.T, calm bool) {
 // ever be missing. In the end the slot has a replica in each of three zones, and no change.
 func TestReplicasMoveWithoutLoss(t *testing.T) {
 	changes := uint32(0)
-	for seed := range uint64(1000) {
+	seeds := uint64(1000)
+	if testing.Short() {
+		seeds = 200
+	}
+	for seed := range seeds {
 		g := newGroup(t, seed)
 		for range 150 {
 			g.step(t, false)

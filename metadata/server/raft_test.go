@@ -102,6 +102,7 @@ func (m *member) stop(t *testing.T) {
 // TestOverRaft runs three metadata hosts with TCP and disks. Backends register, a queue is created, and the leader
 // stops. No acknowledged change may be lost.
 func TestOverRaft(t *testing.T) {
+	t.Parallel()
 	members, addresses := startMembers(t, 3, func(*server.Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -14,6 +14,9 @@ import (
 
 func TestAHostInACrashLoopIsNamedUntilItHasRunForAWhile(t *testing.T) {
 	for life, loops := range map[time.Duration]bool{9 * time.Second: true, time.Minute: true, shortLife: false} {
+		if testing.Short() && life != 9*time.Second {
+			continue // the longer lives need thousands of heartbeats
+		}
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3, nil)
 			c.ready()

@@ -27,11 +27,13 @@ const shop = "111122223333"
 // TestQueuesInShards runs metadata hosts with TCP and disks whose queues are in shards, in both organisations that have
 // some.
 func TestQueuesInShards(t *testing.T) {
+	t.Parallel()
 	for _, organisation := range []struct {
 		name   string
 		passOn bool
 	}{{"clients know the ring", false}, {"hosts pass requests on", true}} {
 		t.Run(organisation.name, func(t *testing.T) {
+			t.Parallel()
 			members, addresses := startMembers(t, 3, func(cfg *server.Config) {
 				cfg.Shards, cfg.PassOn = 4, organisation.passOn
 			})
@@ -151,6 +153,7 @@ func TestQueuesInShards(t *testing.T) {
 // TestShardsDoNotWaitForTheRoot restarts one metadata host while the others are down, so that no host tells it where
 // the shards are.
 func TestShardsDoNotWaitForTheRoot(t *testing.T) {
+	t.Parallel()
 	members, addresses := startMembers(t, 3, func(cfg *server.Config) { cfg.Shards = 4 })
 	host := newHost(t, "outside", "")
 	caller := rpc.NewClient(host, rpc.DefaultConfig())
@@ -185,6 +188,7 @@ func TestShardsDoNotWaitForTheRoot(t *testing.T) {
 // TestAShardIsNotFoundedAnew empties the disks of three of five metadata hosts, on which a shard was. They are started
 // as if for the first time.
 func TestAShardIsNotFoundedAnew(t *testing.T) {
+	t.Parallel()
 	members, addresses := startMembers(t, 5, func(cfg *server.Config) { cfg.Shards = 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

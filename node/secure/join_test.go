@@ -31,6 +31,7 @@ func invitation(t *testing.T, to *party, address string) *Token {
 
 // An unknown host can ask whether it may join, and nothing else.
 func TestAHostJoins(t *testing.T) {
+	t.Parallel()
 	bob, carol := newParty(t, "bob"), newParty(t, "carol")
 	listener, address := bob.listen(t)
 	token := invitation(t, bob, address)
@@ -131,6 +132,7 @@ func (n *cancelAtRetry) Dial(ctx context.Context, address string) (net.Conn, err
 
 // A thief in the network must not get the secret.
 func TestATokenIsShownToItsMetadataHostsOnly(t *testing.T) {
+	t.Parallel()
 	bob, mallory, carol := newParty(t, "bob"), newParty(t, "mallory"), newParty(t, "carol")
 	_, address := mallory.listen(t)
 	mallory.network.Admit(func(context.Context, Applicant) *Admission {
@@ -186,6 +188,7 @@ func TestAnAuthorityVouches(t *testing.T) {
 // Only metadata hosts let others join. A client that asks any other host, with a key that it knows, gets no answer, and
 // does no harm.
 func TestOtherHostsLetNobodyJoin(t *testing.T) {
+	t.Parallel()
 	bob, carol := newParty(t, "bob"), newParty(t, "carol")
 	listener, address := bob.listen(t)
 	bob.network.SetPins([]Pin{carol.pin("balancer", NoAddress)})

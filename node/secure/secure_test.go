@@ -138,6 +138,7 @@ func TestAHostDialsOnlyTheKeyOfTheAddress(t *testing.T) {
 
 // A host that is refused must hear why, because the remedy is at the other host.
 func TestAListenerRefusesStrangers(t *testing.T) {
+	t.Parallel()
 	alice, bob := newParty(t, "alice"), newParty(t, "bob")
 	listener, address := bob.listen(t)
 	alice.network.SetPins([]Pin{bob.pin("backend", address)})
@@ -220,6 +221,7 @@ func TestWithoutItsPinAConnectionEnds(t *testing.T) {
 
 // Strangers that connect and say nothing must not lock hosts out, however many they are.
 func TestSilentConnectionsKeepNobodyWaiting(t *testing.T) {
+	t.Parallel()
 	alice, bob := newParty(t, "alice"), newParty(t, "bob")
 	listener, address := bob.listen(t)
 	alice.network.SetPins([]Pin{bob.pin("backend", address)})
