@@ -93,6 +93,9 @@ func TestADeadPartTouchesNoOtherCalls(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "a slot" {
+				t.Skip("each flood has 25,000 requests, so -short runs only one")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				w.Keyring = nil

@@ -38,6 +38,9 @@ func TestACrowdIsServed(t *testing.T) {
 		{clients: 400, failedMax: 1, servedMin: 0.8},
 	} {
 		t.Run(fmt.Sprintf("%d clients, SDKs %v", c.clients, c.sdk), func(t *testing.T) {
+			if testing.Short() && c.clients != 400 {
+				t.Skip("-short runs only the largest crowds")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				server := startCapped(t, capacity)
 				patience, attempts := time.Second, 1

@@ -75,7 +75,11 @@ const (
 // tried often enough, it is as fast as before. Time is virtual, so neither the clients nor the frontend are what is
 // measured.
 func TestOverloadLeavesTheRestAlone(t *testing.T) {
-	for _, capacity := range []int{20, 100} {
+	capacities := []int{20, 100}
+	if testing.Short() {
+		capacities = []int{20}
+	}
+	for _, capacity := range capacities {
 		t.Run(fmt.Sprint(capacity), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := startCapped(t, capacity)

@@ -138,7 +138,7 @@ func randomPolicy(rng *rand.Rand, kind Kind) string {
 func TestDecideAgreesWithTheNaiveEvaluator(t *testing.T) {
 	rounds := 30_000
 	if testing.Short() {
-		rounds = 5_000
+		rounds = 1_500
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	allowed := 0

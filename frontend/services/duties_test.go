@@ -295,6 +295,9 @@ func TestADutyMovesToAFrontendThatCanDoIt(t *testing.T) {
 		"push": outward, "server": outward, "forward": outward, "feed": {lostReceives, noStores, noLeaders},
 		"source": {noRoute, silence, noPorts, noStores, noLeaders},
 	} {
+		if testing.Short() && duty != "push" {
+			faults = faults[:1]
+		}
 		for _, fault := range faults {
 			t.Run(duty+" with "+fault, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

@@ -50,7 +50,7 @@ func TestBadMessagesDelayNoOtherPushes(t *testing.T) {
 					s.SendCopies(url, "a good one", 1)
 					time.Sleep(time.Second)
 					require.EqualValues(t, 21, good.Load())
-					time.Sleep(time.Hour)
+					settle(time.Hour, func() bool { return s.Attribute(dead, "ApproximateNumberOfMessages") == "45" })
 					require.Equal(t, "45", s.Attribute(dead, "ApproximateNumberOfMessages"))
 				})
 			})

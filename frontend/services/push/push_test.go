@@ -111,7 +111,10 @@ func pushToAFlakyApplication(t *testing.T, format, suffix string) {
 		}
 		s.OK("SendMessage", message)
 	}
-	time.Sleep(12 * time.Hour)
+	settle(12*time.Hour, func() bool {
+		return s.Attribute(url, "ApproximateNumberOfMessages") == "0" &&
+			s.Attribute(url, "ApproximateNumberOfMessagesNotVisible") == "0"
+	})
 	for _, name := range []string{"ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"} {
 		require.Equal(t, "0", s.Attribute(url, name))
 	}
@@ -128,6 +131,18 @@ func pushToAFlakyApplication(t *testing.T, format, suffix string) {
 		}
 	}
 	require.Len(t, served, messages, "each message was served or is in the dead-letter queue")
+}
+
+// settle waits for d. With -short it returns as soon as done reports true, because an idle pusher costs CPU time in
+// each round.
+func settle(d time.Duration, done func() bool) {
+	if !testing.Short() {
+		time.Sleep(d)
+		return
+	}
+	for end := time.Now().Add(d); time.Now().Before(end) && !done(); {
+		time.Sleep(time.Minute)
+	}
 }
 
 // TestADeadApplicationCostsNoMessage checks that an application which cannot be reached brings no message nearer to the
@@ -147,7 +162,11 @@ func TestADeadApplicationCostsNoMessage(t *testing.T) {
 		host.External = gone
 		config := push.Config{Targets: targets, Draining: func() bool { return false }}
 		pusher := s.Installed.StartWorkers(host, config, w, s.ForServices().Records)
-		time.Sleep(24 * time.Hour)
+		outage := 24 * time.Hour
+		if testing.Short() {
+			outage = time.Hour
+		}
+		time.Sleep(outage)
 		pusher.Close()
 		received := make(chan string, 1)
 		s.PushTo(w, func(_ http.ResponseWriter, r *http.Request) {

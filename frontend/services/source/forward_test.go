@@ -151,7 +151,12 @@ func TestAFIFOQueueElsewhereRecognisesWhatComesAgain(t *testing.T) {
 				here := s.Create("q.fifo", servicetest.Forwarded("q.fifo", "FifoQueue", "true", "VisibilityTimeout", "3600")...)
 				s.OK("SendMessage", document{"QueueUrl": here, "MessageBody": "a", "MessageGroupId": "g",
 					"MessageDeduplicationId": "a"})
-				time.Sleep(5 * time.Hour)
+				for end := time.Now().Add(5 * time.Hour); time.Now().Before(end); {
+					time.Sleep(10 * time.Minute)
+					if testing.Short() && s.IsEmpty(here) {
+						break // the rounds of an idle pusher cost CPU time
+					}
+				}
 				require.True(t, s.IsEmpty(here))
 				require.Equal(t, map[string]int{"a": 1}, old.ReceiveAll(there))
 			})

@@ -25,7 +25,11 @@ import (
 // TestAFIFOQueueKeepsItsOrderWhileItMoves has producers that change from the old service to this one while their
 // messages wait there, and a source that loses answers.
 func TestAFIFOQueueKeepsItsOrderWhileItMoves(t *testing.T) {
-	for seed := range uint64(3) {
+	seeds := uint64(3)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { moveInOrder(t, diceOf(seed, 0)) })
 		})
@@ -168,7 +172,11 @@ func (m *fifoMove) look() bool {
 // TestTheMoveOfABusyFIFOQueueEnds has producers that send here all the time, so that there are always markers at the
 // source. After the end, consumers there get nothing.
 func TestTheMoveOfABusyFIFOQueueEnds(t *testing.T) {
-	for _, delay := range []string{"0", "200"} {
+	delays := []string{"0", "200"}
+	if testing.Short() {
+		delays = []string{"200"}
+	}
+	for _, delay := range delays {
 		t.Run("delay "+delay, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newFIFOMove(t, "DelaySeconds", delay)
@@ -189,7 +197,11 @@ func TestTheMoveOfABusyFIFOQueueEnds(t *testing.T) {
 // TestAMoveWaitsForAMessageThatAConsumerKeeps has a consumer at the source that died at its work, and producers here.
 // Their markers must not hide its message.
 func TestAMoveWaitsForAMessageThatAConsumerKeeps(t *testing.T) {
-	for _, groups := range []int{1, 8} {
+	groupCounts := []int{1, 8}
+	if testing.Short() {
+		groupCounts = []int{8}
+	}
+	for _, groups := range groupCounts {
 		t.Run(fmt.Sprint(groups, " groups"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newFIFOMove(t)
@@ -278,6 +290,9 @@ func TestMarkersArePaced(t *testing.T) {
 		{27, 1, 10}, {27, 8, 10}, {27, 10_000, 10}, {200, 20, 10}, {100, 10_000, 31},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
+			if testing.Short() && test.perSecond > 27 {
+				t.Skip("it sends thousands of messages")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				const seconds = 20
 				m := newFIFOMove(t)

@@ -74,6 +74,14 @@ func TestEveryAttributeKeepsItsMeaningInAMove(t *testing.T) {
 		}
 		pairs = append(pairs, pair)
 	}
+	if testing.Short() {
+		// Each value has three pairs in a row, so every fourth pair gives a sample with all three kinds.
+		var sample [][2]document
+		for i := 0; i < len(pairs); i += 4 {
+			sample = append(sample, pairs[i])
+		}
+		pairs = sample
+	}
 	moved := 0
 	for _, pair := range pairs {
 		for _, suffix := range []string{"", ".fifo"} {

@@ -304,7 +304,11 @@ func TestQueuesNeverFeedEachOther(t *testing.T) {
 // TestEveryMessageOfASourceArrivesOnce has a source that refuses, loses answers and forgets deletes, a queue here that
 // often cannot store, and frontends that take over from one another.
 func TestEveryMessageOfASourceArrivesOnce(t *testing.T) {
-	for seed := range uint64(5) {
+	seeds := uint64(5)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { moveWithFaults(t, rand.New(rand.NewPCG(seed, 1))) })
 		})
@@ -418,6 +422,10 @@ func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 // TestASourceThatRefusesIsAProblem checks each cause that Amazon has: people learn of it, it costs few requests, and it
 // ends by itself.
 func TestASourceThatRefusesIsAProblem(t *testing.T) {
+	minutes := 60
+	if testing.Short() {
+		minutes = 15
+	}
 	for _, test := range []struct {
 		status                  int
 		only, kind, date, cause string
@@ -469,13 +477,13 @@ func TestASourceThatRefusesIsAProblem(t *testing.T) {
 				s.PushTo(w, old.ServeHTTP)
 				time.Sleep(5 * time.Minute)
 				asked.Store(0)
-				time.Sleep(time.Hour)
+				time.Sleep(time.Duration(minutes) * time.Minute)
 				require.Contains(t, s.SourceOf(here).Trouble, test.cause)
 				problems := w.Host.Problems.Problems()
 				require.Len(t, problems, 1)
 				require.Equal(t, []string{testAccount + "/q", s.SourceOf(here).Trouble}, []string{problems[0].Subject,
 					problems[0].Text})
-				require.Less(t, int(asked.Load()), 5*60, "requests in an hour")
+				require.Less(t, int(asked.Load()), 5*minutes, "requests in %d minutes", minutes)
 				broken.Store(false)
 				time.Sleep(5 * time.Minute)
 				require.Equal(t, map[string]int{"a": 100}, s.ReceiveAll(here))

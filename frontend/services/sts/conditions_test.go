@@ -36,6 +36,7 @@ func requireDenied(t *testing.T, denied bool, err error, about string) {
 }
 
 func TestConditionKeysOfAssumeRole(t *testing.T) {
+	t.Parallel()
 	w := servicetest.NewRoleWorld(t)
 	w.Set("", "", func(i *catalog.Identity) { i.Organisation = "o-1" })
 	_, endpoint := protect(w)
@@ -74,6 +75,7 @@ func TestASessionOfAUserHasNoSecondFactor(t *testing.T) {
 
 // TestConditionKeysOfATokenOfAnIssuerWithASlash spells the issuer as AWS does, and without the slash.
 func TestConditionKeysOfATokenOfAnIssuerWithASlash(t *testing.T) {
+	t.Parallel()
 	w := servicetest.NewRoleWorld(t)
 	from, err := issuer.Start()
 	require.NoError(t, err)

@@ -62,6 +62,7 @@ func codeOf(t *testing.T, err error) string {
 }
 
 func TestAUserHasASessionOfARole(t *testing.T) {
+	t.Parallel()
 	w := servicetest.NewRoleWorld(t)
 	_, endpoint := protect(w)
 	_, other := protect(w)
@@ -316,6 +317,7 @@ func TestARoleDoesNotTrustANamesake(t *testing.T) {
 
 // TestARevokedSessionEndsBesideALockedMessage: a poll that meets only undecryptable messages waits by itself.
 func TestARevokedSessionEndsBesideALockedMessage(t *testing.T) {
+	t.Parallel()
 	w := servicetest.NewRoleWorld(t)
 	_, endpoint := protect(w)
 	queues := queuesOf(endpoint, assume(t, endpoint, ""))

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/sns"
 	"chasqui/node/health"
@@ -97,6 +98,9 @@ func TestAReasonEndsWithOneFullStop(t *testing.T) {
 
 // TestLostMessagesAreAProblemForADay has a server refuse messages that have no dead-letter queue.
 func TestLostMessagesAreAProblemForADay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a day of rounds of the pusher costs seconds of CPU time")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		w, c, topic := servicetest.NewTopic(t, "orders")
 		c.SubscribeServer(w, topic, servicetest.Answering(http.StatusServiceUnavailable))
@@ -175,11 +179,12 @@ func TestOnlyTheTimeOfTheCatalogEndsAToken(t *testing.T) {
 			c := w.WithServices(t, servicetest.AllowPush, servicetest.WithoutSignatures)
 			topic := c.Topic("CreateTopic", "Name", "orders").Get(t, "TopicArn")
 			tokens := make(chan string, 2)
-			c.PushTo(w, func(_ http.ResponseWriter, r *http.Request) {
+			endpoint := func(_ http.ResponseWriter, r *http.Request) {
 				var asked struct{ Token string }
 				assert.NoError(t, json.NewDecoder(r.Body).Decode(&asked))
 				tokens <- asked.Token
-			})
+			}
+			pusher := c.PushTo(w, endpoint)
 			subscribe := func() string {
 				return c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/orders",
 					"ReturnSubscriptionArn", "true").Get(t, "SubscriptionArn")
@@ -189,7 +194,8 @@ func TestOnlyTheTimeOfTheCatalogEndsAToken(t *testing.T) {
 			if !passes { // before the sleep, because replicated time does not run backwards
 				w.Lead.Store(int64(later))
 			}
-			if time.Sleep(later); passes {
+			sleepBeside(pusher, later, func() { c.PushTo(w, endpoint) })
+			if passes {
 				require.Contains(t, c.RefusesTopic("ConfirmSubscription", confirm...), "Token")
 				require.NotEqual(t, first, subscribe())
 				return
@@ -210,20 +216,35 @@ func TestATokenIsNotRefusedWhileTheTimeOfTheCatalogIsUnknown(t *testing.T) {
 		c := w.WithServices(t, servicetest.AllowPush, servicetest.WithoutSignatures)
 		topic := c.Topic("CreateTopic", "Name", "orders").Get(t, "TopicArn")
 		var asked struct{ Token string }
-		c.PushTo(w, func(_ http.ResponseWriter, r *http.Request) {
+		endpoint := func(_ http.ResponseWriter, r *http.Request) {
 			assert.NoError(t, json.NewDecoder(r.Body).Decode(&asked))
-		})
+		}
+		pusher := c.PushTo(w, endpoint)
 		c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/orders")
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		confirm := []string{"TopicArn", topic, "Token", asked.Token}
 		const later = 3 * 24 * time.Hour
 		w.Lead.Store(int64(later))
-		time.Sleep(later)
+		sleepBeside(pusher, later, func() { c.PushTo(w, endpoint) })
 
 		w.ReadOnly.Store(true)
 		require.Contains(t, c.RefusesTopic("ConfirmSubscription", confirm...), "Service Unavailable")
 		w.ReadOnly.Store(false)
 		c.Topic("ConfirmSubscription", confirm...)
 	})
+}
+
+// sleepBeside sleeps for days beside an idle pusher, whose rounds cost seconds of CPU time. With -short the pusher runs
+// only in the first minute, and restart starts another pusher for the last hour.
+func sleepBeside(pusher *push.Pusher, d time.Duration, restart func()) {
+	if !testing.Short() {
+		time.Sleep(d)
+		return
+	}
+	time.Sleep(time.Minute)
+	pusher.Close()
+	time.Sleep(d - time.Minute - time.Hour)
+	restart()
+	time.Sleep(time.Hour)
 }
