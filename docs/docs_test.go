@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"unicode"
 
@@ -25,17 +26,28 @@ type tree struct {
 	documents []string
 }
 
-// readTree reads the project without what .gitignore leaves out.
+// sharedTree reads the project once for all tests, which must not change the result.
+var sharedTree = sync.OnceValues(walkTree)
+
+// readTree returns the project without what .gitignore leaves out.
 func readTree(t *testing.T) *tree {
 	t.Helper()
-	ignored, err := os.ReadFile(filepath.Join(root, ".gitignore"))
+	tr, err := sharedTree()
 	require.NoError(t, err)
+	return tr
+}
+
+func walkTree() (*tree, error) {
+	ignored, err := os.ReadFile(filepath.Join(root, ".gitignore"))
+	if err != nil {
+		return nil, err
+	}
 	skip := map[string]bool{".git": true}
 	for _, line := range strings.Fields(string(ignored)) {
 		skip[strings.Trim(line, "/")] = true
 	}
 	tr := &tree{files: map[string]bool{}, names: map[string]bool{}, words: map[string]bool{}}
-	require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -61,8 +73,8 @@ func readTree(t *testing.T) *tree {
 			return err
 		}
 		return nil
-	}))
-	return tr
+	})
+	return tr, err
 }
 
 var (

@@ -20,17 +20,23 @@ func TestTheCourseCanBeSolved(t *testing.T) {
 		output, err := exec.Command(name, args...).CombinedOutput()
 		require.NoError(t, err, "%s", output)
 	}
-	run("go", "build", "-o", bin, "../../cmd/judge")
 	source := filepath.Join(bin, "server.go")
 	run("cp", "../../examples/queue/server.go", source)
-	run("go", "build", "-o", filepath.Join(bin, "start"), source)
+	build := func(program, from string) {
+		if !testing.Short() {
+			run("go", "build", "-o", filepath.Join(bin, program), from)
+		}
+	}
+	build("judge", "../../cmd/judge")
+	build("start", source)
 	for _, level := range []string{"level2", "level3", "level4"} { // each changes the one before
 		solution, err := filepath.Abs("../../examples/queue/solutions/" + level + ".patch")
 		require.NoError(t, err)
 		run("git", "-C", bin, "apply", solution)
-		if !testing.Short() {
-			run("go", "build", "-o", filepath.Join(bin, level), source)
-		}
+		build(level, source)
+	}
+	if testing.Short() {
+		t.Skip("the solutions apply; building and examining the servers takes up to half a minute")
 	}
 	python, err := filepath.Abs("../../examples/queue/server.py")
 	require.NoError(t, err)
@@ -49,9 +55,6 @@ func TestTheCourseCanBeSolved(t *testing.T) {
 		{"level4", "", 4, ""},
 		{"level4", "", 5, "duplicate-send-fifo"},
 	} {
-		if testing.Short() && row.level > 1 {
-			continue // it takes up to half a minute
-		}
 		if row.command == "" {
 			row.command = filepath.Join(bin, row.server)
 		}

@@ -94,6 +94,9 @@ func TestBrokenPromisesAreNamed(t *testing.T) {
 		{0, "loses", "lost", "A message that was acknowledged must be delivered"},
 	} {
 		t.Run(strings.TrimSpace("it "+c.mistake), func(t *testing.T) {
+			if testing.Short() && c.level == 0 && c.mistake != "" {
+				t.Skip("level 1 has the same mistake, and takes less time")
+			}
 			f := &Config{Level: c.level, Seed: 1, JUnit: filepath.Join(t.TempDir(), "junit.xml")}
 			x, err := examine(t, f, &fake{mistake: c.mistake})
 			require.NoError(t, err)

@@ -24,6 +24,9 @@ var (
 
 // TestAllPagesAreThere follows every link of every page, and looks for documents that no link leads to.
 func TestAllPagesAreThere(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the command reference needs a build of cmd/chasqui")
+	}
 	t.Chdir("../..")
 	out := t.TempDir()
 	require.NoError(t, run(out))
@@ -36,11 +39,14 @@ func TestAllPagesAreThere(t *testing.T) {
 		pages[filepath.ToSlash(strings.TrimPrefix(file, out+string(filepath.Separator)))] = string(content)
 		return err
 	}))
-	anchors := func(page string) (all []string) {
-		for _, name := range names.FindAllStringSubmatch(pages[page], -1) {
-			all = append(all, name[1])
+	anchorsByPage := map[string][]string{}
+	anchors := func(page string) []string {
+		if anchorsByPage[page] == nil {
+			for _, name := range names.FindAllStringSubmatch(pages[page], -1) {
+				anchorsByPage[page] = append(anchorsByPage[page], name[1])
+			}
 		}
-		return all
+		return anchorsByPage[page]
 	}
 	require.Contains(t, pages["docs/design-interview.html"], `<a href="#in-cluster-manager"><rect`)
 	require.Contains(t, pages["docs/design-interview.html"], `<a href="../lessons/lesson-14/index.html">`)
@@ -57,7 +63,8 @@ func TestAllPagesAreThere(t *testing.T) {
 			if file != "" {
 				target = path.Join(path.Dir(name), file)
 			}
-			require.Contains(t, pages, target, "%s links to it", name)
+			_, exists := pages[target]
+			require.True(t, exists, "%s links to %s, which does not exist", name, target)
 			if anchor != "" {
 				require.Contains(t, anchors(target), anchor, "%s links to it in %s", name, target)
 			}
@@ -87,10 +94,10 @@ func TestAnExperimentLeadsIntoThePlayground(t *testing.T) {
 
 // A reader types words on a page in a folder, and the first link that appears leads to the section about them.
 func TestReadersFindASection(t *testing.T) {
+	browser := nodetest.Browser(t)
 	t.Chdir("../..")
 	out := t.TempDir()
 	require.NoError(t, run(out))
-	browser := nodetest.Browser(t)
 	require.NoError(t, chromedp.Do(browser, chromedp.Navigate("file://"+out+"/docs/tutorial/README.html")))
 	for words, link := range map[string]string{
 		"Schedules delays": "docs/queues.html#long-delays-and-schedules",
