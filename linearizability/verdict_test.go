@@ -93,7 +93,7 @@ func TestAnEmptyHistoryShowsNothing(t *testing.T) {
 
 func TestAnyHistoryCanBeJudged(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 5))
-	for seed := range uint64(20) {
+	for seed := range seeds(20) {
 		h, options := validHistory(seed + 1)
 		operations := make([]*Operation, len(h))
 		for i := range h {

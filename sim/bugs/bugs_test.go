@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"os/exec"
 	"path"
@@ -109,13 +110,11 @@ func TestTheCatalogueCoversTheProduct(t *testing.T) {
 
 // TestEveryBugFits plants each bug as Build does, together with the aids, and reads the changed files.
 func TestEveryBugFits(t *testing.T) {
+	aids, err := newOverlay(moduleDir, t.TempDir(), Aids())
+	require.NoError(t, err)
 	for _, bug := range catalogue(t) {
-		names := Aids()
-		if !slices.Contains(names, bug.Name) {
-			names = append(names, bug.Name)
-		}
 		work := t.TempDir()
-		if _, err := Overlay(moduleDir, work, names...); !assert.NoError(t, err) {
+		if !assert.NoError(t, plantBesideAids(aids, work, &bug), bug.Name) {
 			continue // report all patches that a change broke, not only the first
 		}
 		var changed []string
@@ -130,6 +129,27 @@ func TestEveryBugFits(t *testing.T) {
 			require.NoError(t, err, bug.Name)
 		}
 	}
+}
+
+// plantBesideAids writes the files that a bug changes to work. With -short it starts from the shared overlay of the
+// aids, because planting them again for each bug runs the go command and parses all patches.
+func plantBesideAids(aids *overlay, work string, bug *Bug) error {
+	if slices.Contains(Aids(), bug.Name) {
+		_, err := Overlay(moduleDir, work, Aids()...)
+		return err
+	}
+	if !testing.Short() || len(bug.Compiles) > 0 {
+		_, err := Overlay(moduleDir, work, append(Aids(), bug.Name)...)
+		return err
+	}
+	planted := *aids
+	planted.Replace, planted.workDir = maps.Clone(aids.Replace), work
+	for _, hunk := range bug.Hunks {
+		if err := planted.apply(hunk); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // packages returns the packages that bugs change.

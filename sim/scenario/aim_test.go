@@ -32,6 +32,9 @@ func TestSmallSeedsAimAtEachOperationAndRepeatFaults(t *testing.T) {
 		read, err := Read(&file)
 		require.NoError(t, err, "seed %d", seed)
 		require.Equal(t, s.Faults, read.Faults)
+		if testing.Short() && len(aimed) == len(Operations()) && repeated > seeds/5 {
+			break
+		}
 	}
 	require.Len(t, aimed, len(Operations()))
 	require.Greater(t, repeated, seeds/5)

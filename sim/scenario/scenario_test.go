@@ -81,6 +81,9 @@ func TestDamageStaysWithinTheModel(t *testing.T) {
 func TestALimitedQueueBetweenDistantZonesHasSeveralConsumers(t *testing.T) {
 	checked := 0
 	for seed := range uint64(1000) {
+		if testing.Short() && checked > 0 {
+			break
+		}
 		s, consumers := Draw(seed), map[string]int{}
 		for _, c := range s.Workload.Consumers {
 			consumers[c.Queue]++

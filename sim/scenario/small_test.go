@@ -10,6 +10,9 @@ import (
 )
 
 func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
+	if testing.Short() {
+		t.Skip("rare features appear only among thousands of scenarios, which take seconds to draw")
+	}
 	const seeds = 1000
 	rows := allFeatures()
 	type census struct {

@@ -162,7 +162,11 @@ func (c *testConsole) Run(env Env, arguments []string, patience time.Duration) E
 }
 
 func TestRunsDrain(t *testing.T) {
-	for seed := range uint64(3) {
+	seeds := uint64(3)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		for _, trouble := range []float64{0, 0.1} {
 			h := rehearse(t, seed, drawn(seed), trouble)
 			h.settled(t)
