@@ -156,6 +156,8 @@ type Verdict struct {
 	Checked map[Rule]int `json:"checked"`
 	// Undecided is how many windows porcupine gave up on. They are never taken for good ones.
 	Undecided map[Rule]int `json:"undecided"`
+	// PorcupineOperations is how many operations of the history are in a window that porcupine has decided.
+	PorcupineOperations int `json:"-"`
 	// ExcusedPolls are the empty long polls that Options.PollExcuses have covered.
 	ExcusedPolls []ExcusedPoll `json:"excused_polls,omitempty"`
 }

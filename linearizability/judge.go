@@ -43,11 +43,18 @@ func (c *checker) checkModels(windows []window) {
 		}
 	}
 	given := 0
+	decided := map[*Operation]bool{} // an operation can be in several windows
 	for i := range windows {
 		w := &windows[i]
 		c.judged(w.rule)
 		c.judged(UndecidedWindows)
-		switch w.decide() {
+		decision := w.decide()
+		for _, e := range w.history {
+			if e.op != nil && decision != undecided {
+				decided[e.op] = true
+			}
+		}
+		switch decision {
 		case undecided:
 			given++
 			c.verdict.Undecided[w.rule]++
@@ -59,6 +66,7 @@ func (c *checker) checkModels(windows []window) {
 			}
 		}
 	}
+	c.verdict.PorcupineOperations = len(decided)
 	if given > 2+len(windows)/undecidedShare {
 		c.verdict.Found[UndecidedWindows]++
 		c.verdict.Violations = append(c.verdict.Violations, Violation{

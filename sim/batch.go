@@ -29,6 +29,8 @@ type Batch struct {
 	Draw func(seed uint64) *scenario.Scenario
 	// StopAt ends the batch when that many seeds have failed; 0 means never.
 	StopAt int
+	// Unordered reports each seed as soon as it has finished, instead of in the order of the seeds.
+	Unordered bool
 	// Stuck is Options.Stuck.
 	Stuck func(seed uint64, host string)
 
@@ -51,7 +53,8 @@ func RunTwice(s *scenario.Scenario, program *wasi.Program, once bool, options Op
 	}
 	records := result.Records
 	result.Records = nil
-	again, err := Run(s, program, Options{Expect: records, Stuck: options.Stuck})
+	repetition := Options{Expect: records, Stuck: options.Stuck, Progress: options.Progress, unjudged: true}
+	again, err := Run(s, program, repetition)
 	if err != nil {
 		return nil, fmt.Errorf("second run: %w", err)
 	}
@@ -60,7 +63,7 @@ func RunTwice(s *scenario.Scenario, program *wasi.Program, once bool, options Op
 }
 
 // Run runs the batch. report is called once for every seed, in order of seeds and by one goroutine at a time, as soon
-// as all earlier ones are there; err is not nil if the simulator failed.
+// as all earlier ones are there; err is not nil if the simulator failed. Draw and report are never called concurrently.
 func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outcome.Result, err error)) Summary {
 	draw := b.Draw
 	if draw == nil {
@@ -101,6 +104,9 @@ func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outc
 	hand := func(place int, o seedRun) {
 		mu.Lock()
 		defer mu.Unlock()
+		if b.Unordered {
+			place = turn
+		}
 		waiting[place] = o
 		for {
 			o, ok := waiting[turn]
@@ -145,6 +151,8 @@ type Summary struct {
 	RuleSeeds map[string]int             `json:"rule_seeds"`
 	Excuses   []outcome.ExcuseCount      `json:"excuses"`
 	Aimed     map[scenario.Operation]int `json:"aimed"`
+	// PorcupineOperations is how many of the Operations porcupine has judged.
+	PorcupineOperations int `json:"porcupine_operations"`
 }
 
 // FaultTotal counts one kind of fault over a batch.
@@ -165,6 +173,7 @@ func (s *Summary) add(r *outcome.Result, err error) {
 	}
 	s.Verdicts[r.Verdict()]++
 	s.Operations += len(r.History)
+	s.PorcupineOperations += r.PorcupineOperations
 	s.Undecided += r.Undecided
 	s.Events += r.Events
 	s.Virtual += r.VirtualTime

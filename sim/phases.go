@@ -139,7 +139,7 @@ func (r *run) finishResult() {
 	for _, m := range r.Cluster.Members {
 		res.Hosts = append(res.Hosts, m.Spec.Name)
 	}
-	if r.cutShort {
+	if r.cutShort || r.options.unjudged {
 		return
 	}
 	if !r.Restored { // otherwise that was done before

@@ -34,8 +34,13 @@ type bugsCommand struct {
 	SkipFound string        `help:"Leave out the bugs that this output of an earlier hunt (-o json) says were found." type:"existingfile" placeholder:"FILE"`
 	Output    string        `help:"Form of the output." enum:"text,json" default:"text" short:"o"`
 
+	For time.Duration `help:"Time after which no hunt is started; 0 for no bound. A line names the bugs that were left out."`
+
 	// grouped is the program of the Group, once it is loaded.
 	grouped *loaded
+	// nightly is the program of the Day, once it is loaded, and shared are the bugs that it has.
+	nightly *loaded
+	shared  []bugs.Bug
 }
 
 // Help is shown by sim bugs --help.
@@ -46,6 +51,8 @@ The times are processor times of seeds, without the build.
 
 With --group one build serves all bugs, and a seed counts only if it keeps the rule without the bug. A bug of the
 group that only a test finds counts as not found.
+
+With --day one build serves the bugs of that day, except those that change more than the bodies of functions.
 
 Examples:
 
@@ -89,6 +96,10 @@ func (c *bugsCommand) Run(cli *commands) error {
 		_, err = io.WriteString(os.Stdout, page)
 		return err
 	}
+	if c.For < 0 {
+		return &exitError{exitUsage, "--for must be at least 0"}
+	}
+	started := time.Now()
 	chosen, err := c.chosen()
 	if err != nil {
 		return err
@@ -106,13 +117,23 @@ func (c *bugsCommand) Run(cli *commands) error {
 		}
 		defer stop()
 	}
+	chosen = slices.DeleteFunc(chosen, func(bug bugs.Bug) bool { return bug.Aid() })
+	stop, err := c.loadDay(cli, chosen)
+	if err != nil {
+		return err
+	}
+	defer stop()
 	all, missed := []hunted{}, 0
-	for _, bug := range chosen {
-		if bug.Aid() {
-			continue
+	for i, bug := range chosen {
+		if c.For > 0 && time.Since(started) > c.For {
+			fmt.Fprint(os.Stderr, unhuntedText(chosen[i:], len(chosen)))
+			break
 		}
-		fmt.Fprintf(os.Stderr, "hunting %s: %s\n", bug.Name, bug.Description)
+		fmt.Fprintf(os.Stderr, "hunting %s (%d of %d): %s\n", bug.Name, i+1, len(chosen), bug.Description)
+		cli.progress.printed()
+		end := cli.progress.track("hunting " + bug.Name)
 		h, err := c.hunt(cli, bug)
+		end()
 		if err != nil {
 			return fmt.Errorf("%s: %w", bug.Name, err)
 		}
@@ -145,6 +166,31 @@ func (c *bugsCommand) Run(cli *commands) error {
 		return &exitError{exitSafety, fmt.Sprintf("%d of %d bugs were not found", missed, len(all))}
 	}
 	return nil
+}
+
+// loadDay loads the program of the Day, if it has one of the chosen bugs.
+func (c *bugsCommand) loadDay(cli *commands, chosen []bugs.Bug) (stop func(), err error) {
+	if c.Day == nil || c.Group != "" {
+		return func() {}, nil
+	}
+	c.shared, err = sharedOn(c.Source, *c.Day)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(chosen, func(bug bugs.Bug) bool { return includes(c.shared, bug) }) {
+		return func() {}, nil
+	}
+	c.nightly, stop, err = cli.loadNightly(c.Source, c.shared)
+	return stop, err
+}
+
+// unhuntedText names the bugs for which no time was left. .ci/long repeats lines that begin with "without".
+func unhuntedText(left []bugs.Bug, total int) string {
+	var names []string
+	for _, bug := range left {
+		names = append(names, bug.Name)
+	}
+	return fmt.Sprintf("without %d of %d bugs, because the time ran out: %s\n", len(left), total, strings.Join(names, " "))
 }
 
 // listBugs prints what each bug breaks, and the rule or the test that must find it. An aid has neither.
@@ -242,6 +288,8 @@ func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
 		return c.runSeeds(c.grouped.with(bug.Name), bug)
 	case bug.Test != "":
 		return c.test(bug)
+	case includes(c.shared, bug):
+		return c.runSeeds(c.nightly.with(bug.Name), bug)
 	}
 	program, stop, err := cli.loadBug(c.Source, bug)
 	if err != nil {
@@ -267,6 +315,10 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 			return nil, err
 		}
 	}
+	planted := bug.Name // as --bug of a replay must name it
+	if program == c.nightly {
+		planted += nightlySuffix
+	}
 	catch, err := hunt.Run(program.Program)
 	if err != nil {
 		return nil, err
@@ -275,7 +327,7 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 	slices.Sort(h.Rules)
 	for _, other := range catch.Others {
 		folder := filepath.Join(c.Keep, fmt.Sprintf("%s-seed-%d", bug.Name, other.Scenario.Seed))
-		if err := report.Write(folder, other, replayWith(folder, bug.Name)); err != nil {
+		if err := report.Write(folder, other, replayWith(folder, planted)); err != nil {
 			return nil, fmt.Errorf("keep the run: %w", err)
 		}
 		h.Others = append(h.Others, folder)
@@ -303,7 +355,8 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		}
 	}
 	folder := filepath.Join(c.Keep, bug.Name)
-	if h.Replay = replayWith(folder, bug.Name); h.Unplanted {
+	h.Replay = replayWith(folder, planted)
+	if h.Unplanted {
 		h.Replay = replayWith(folder, bug.Group)
 	}
 	if err := report.Write(folder, catch.Found, h.Replay); err != nil {
@@ -321,92 +374,6 @@ func (c *bugsCommand) test(bug bugs.Bug) (*hunted, error) {
 	defer os.RemoveAll(work)
 	found, err := bugs.FoundByTest(c.Source, work, &bug)
 	return &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Test, Found: found, Shows: "a test"}, err
-}
-
-// loadWith loads the product, or builds it with a bug if there is one.
-func (c *commands) loadWith(bug string) (program *loaded, stop func(), err error) {
-	if bug == "" {
-		return c.load()
-	}
-	if _, err := bugs.InGroup(bug); err == nil {
-		if program, stop, err = c.loadGroup(".", bug); err != nil {
-			return nil, nil, err
-		}
-		return program.with(""), stop, nil
-	}
-	planted, err := bugs.Named(bug)
-	if err != nil {
-		return nil, nil, &exitError{exitUsage, err.Error()}
-	}
-	return c.loadBug(".", planted)
-}
-
-// loadBug builds the product with a bug. A bug of a group always gets the program of its group, because a run repeats
-// itself only with the same program.
-func (c *commands) loadBug(source string, bug bugs.Bug) (program *loaded, stop func(), err error) {
-	if bug.Group == "" {
-		return c.loadBugged(source, bug.Name)
-	}
-	if program, stop, err = c.loadGroup(source, bug.Group); err != nil {
-		return nil, nil, err
-	}
-	return program.with(bug.Name), stop, nil
-}
-
-// loadGroup builds the product with all bugs of a group switched off, and loads it. The machine code is kept.
-func (c *commands) loadGroup(source, group string) (program *loaded, stop func(), err error) {
-	all, err := bugs.InGroup(group)
-	if err != nil {
-		return nil, nil, err
-	}
-	return c.loadSwitched(source, "chasqui-group-"+group+".wasm", all)
-}
-
-// loadSwitched is loadGroup for any bugs. The program is a file beside the simulator.
-func (c *commands) loadSwitched(source, file string, all []bugs.Bug) (program *loaded, stop func(), err error) {
-	var names []string
-	for _, bug := range all {
-		names = append(names, bug.Name)
-	}
-	work, err := os.MkdirTemp("", "chasqui-bugs-")
-	if err != nil {
-		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
-	}
-	defer os.RemoveAll(work)
-	grouped := *c
-	if grouped.Program, err = beside(file); err != nil {
-		return nil, nil, err
-	}
-	if err := bugs.BuildSwitched(source, work, grouped.Program, names...); err != nil {
-		return nil, nil, err
-	}
-	return grouped.load()
-}
-
-// with switches on one bug in the program of a group, and all others off.
-func (l *loaded) with(bug string) *loaded {
-	l.Env = []string{bugs.SwitchVariable + "=" + bug}
-	return l
-}
-
-// loadBugged builds the product with some patches of package bugs, and loads it.
-func (c *commands) loadBugged(source string, names ...string) (program *loaded, stop func(), err error) {
-	work, err := os.MkdirTemp("", "chasqui-bugs-")
-	if err != nil {
-		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
-	}
-	defer func() {
-		if removing := os.RemoveAll(work); removing != nil && err == nil {
-			err = removing
-		}
-	}()
-	bugged := *c
-	bugged.passingCache = filepath.Join(work, "sim-cache") // such a program is run once
-	bugged.Program = filepath.Join(work, programName)
-	if err := bugs.Build(source, work, bugged.Program, names...); err != nil {
-		return nil, nil, err
-	}
-	return bugged.load()
 }
 
 func orNothing(text string) string {

@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"chasqui/sim/bugs"
+	"chasqui/sim/scenario"
 )
 
 type buildCommand struct {
@@ -23,7 +25,7 @@ func (*buildCommand) Help() string {
 }
 
 // Run builds the product for the simulator.
-func (c *buildCommand) Run() (err error) {
+func (c *buildCommand) Run(cli *commands) (err error) {
 	work, err := os.MkdirTemp("", "chasqui-build-")
 	if err != nil {
 		return fmt.Errorf("make a folder to build in: %w", err)
@@ -34,6 +36,7 @@ func (c *buildCommand) Run() (err error) {
 		}
 	}()
 	if c.Release != "" {
+		defer cli.progress.announce("building " + versionName(c.Release) + " for WebAssembly")()
 		return bugs.BuildRelease(c.Source, work, c.Out, c.Release, bugs.ForSimulator...)
 	}
 	var planted []string
@@ -43,5 +46,20 @@ func (c *buildCommand) Run() (err error) {
 		}
 		planted = append(planted, c.Bug)
 	}
+	defer cli.progress.announce(building(planted))()
 	return bugs.Build(c.Source, work, c.Out, planted...)
+}
+
+// building returns the progress message for a build with some patches of package bugs.
+func building(patches []string) string {
+	subject := "chasqui"
+	switch {
+	case slices.Equal(patches, []string{bugs.NextVersion}):
+		subject = versionName(scenario.VersionNext)
+	case len(patches) == 1:
+		subject = "chasqui with " + patches[0]
+	case len(patches) > 1:
+		subject = fmt.Sprintf("chasqui with %d patches", len(patches))
+	}
+	return "building " + subject + " for WebAssembly"
 }

@@ -22,6 +22,7 @@ type commands struct {
 	VersionsFrom string `help:"Build the program of another version from this source when a seed first needs it." placeholder:"DIR" type:"existingdir"`
 	// passingCache keeps the compiled Program, and no other version, unless there is a Cache.
 	passingCache string
+	progress     *progress
 
 	Lesson  lessonCommand  `cmd:"" help:"Show what goes wrong in distributed systems, one failure at a time."`
 	Run     runCommand     `cmd:"" help:"Run a batch of seeds, each twice, and keep what fails."`
@@ -62,7 +63,7 @@ type exitError struct {
 func (e *exitError) Error() string { return e.text }
 
 func main() {
-	var cli commands
+	cli := commands{progress: &progress{out: os.Stderr}}
 	parser := kong.Must(&cli,
 		kong.Name("sim"),
 		kong.Description("Deterministic simulation of chasqui clusters.\n\n"+

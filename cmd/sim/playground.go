@@ -40,7 +40,7 @@ func (c *playgroundCommand) Run(cli *commands) error {
 	paths := map[string]string{"playground": simulator, "chasqui": product}
 	for _, mistake := range playground.Mistakes() {
 		paths[mistake] = filepath.Join(filepath.Dir(simulator), "chasqui-"+mistake+".wasm")
-		if err := (&buildCommand{Out: paths[mistake], Source: c.Source, Bug: mistake}).Run(); err != nil {
+		if err := (&buildCommand{Out: paths[mistake], Source: c.Source, Bug: mistake}).Run(cli); err != nil {
 			return err
 		}
 	}

@@ -50,11 +50,14 @@ func (c *commands) load() (program *loaded, stop func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	end := c.progress.track("compiling chasqui from WebAssembly to machine code")
 	program, stopIt, err := compile(path, cmp.Or(c.Cache, c.passingCache))
+	end()
 	if err != nil {
 		return nil, nil, err
 	}
-	others := &otherVersions{cache: c.Cache, source: program.source, programs: map[string]func() *wasi.Program{}}
+	others := &otherVersions{cache: c.Cache, source: program.source, progress: c.progress,
+		programs: map[string]func() *wasi.Program{}}
 	if c.VersionsFrom != "" {
 		others.build = c.buildVersion
 	}

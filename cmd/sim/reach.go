@@ -75,7 +75,7 @@ func (c *reachCommand) Run(cli *commands) error {
 		defer stop()
 		program.Ended = profile.Collect
 		run := runCommand{Chosen: c.Chosen, First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep,
-			Output: "text"}
+			Output: "text", Details: true, progress: cli.progress}
 		run.replay = func(seed uint64) string { return marked.replayOf("", seed, "") }
 		run.judged = func(seed uint64) error { profile.AddSeed(seed); return profile.Save(file) }
 		verdict = run.batch(program)

@@ -70,11 +70,17 @@ func (c *replayCommand) Run(cli *commands) error {
 			}
 		}
 	}
+	end := func() {}
+	if !c.Logs && options.Progress == nil { // otherwise the logs or the virtual time show that it runs
+		end = cli.progress.track(fmt.Sprintf("running seed %d", s.Seed))
+	}
 	result, err := sim.RunTwice(s, program.Program, c.Once, options)
+	end()
 	if err != nil {
 		return err
 	}
-	if bug, err := bugs.Named(c.Bug); err == nil { // no rule is sought without a bug, or with a group
+	name := strings.TrimSuffix(c.Bug, nightlySuffix)
+	if bug, err := bugs.Named(name); err == nil { // no rule is sought without a bug, or with a group
 		result.Sought = bug.Rules()
 	}
 	flags := c.Flags()

@@ -6,11 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
-	"text/tabwriter"
 	"time"
 
-	"chasqui/linearizability"
 	"chasqui/sim"
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
@@ -30,6 +27,10 @@ type runCommand struct {
 	Keep     string        `help:"Folder for what fails." default:"sim-failures"`
 	Output   string        `help:"Form of the output." enum:"text,json" default:"text" short:"o"`
 
+	Details    bool `help:"Print the hash and the times of each seed, and tables of all faults, rules and checkers."`
+	QuickStart bool `help:"Print seeds as they finish, and postpone those that need another version by a minute."`
+
+	progress *progress
 	// replay returns the command that repeats a seed. judged, if not nil, is called after each seed that has a verdict.
 	replay func(seed uint64) string
 	judged func(seed uint64) error
@@ -37,15 +38,15 @@ type runCommand struct {
 
 // Help is shown by sim run --help.
 func (*runCommand) Help() string {
-	return `One line per seed: verdict, virtual and real time, operations of the clients, faults, the hash over every event,
-and the command that replays it. A failure leaves a folder with story.md, timeline.html, porcupine.html, history.jsonl,
-config.json and replay.sh.
+	return `Prints one line per seed: the verdict, the injected faults, and how many operations of the clients were checked.
+A failure leaves a directory with story.md, timeline.html, porcupine.html, history.jsonl, config.json and replay.sh. If
+--for ends a batch before it has run all --seeds, a line names the seeds that were left out.
 
 Examples:
 
     sim run --seeds 20
     sim run --small 100 --once
-    sim run 7 20 76
+    sim run 7 20 76 --details
     sim run --for 8h --first 1000000 --once
     sim run --seeds 1 --first 7 -o json`
 }
@@ -76,85 +77,121 @@ func (c *runCommand) Run(cli *commands) error {
 	}
 	defer stop()
 	c.replay = func(seed uint64) string { return cli.replayOf(c.Scenario, seed, "") }
+	c.progress = cli.progress
 	return c.batch(program)
 }
 
 // batch runs the seeds with a program, and prints what they show.
-func (c *runCommand) batch(program *loaded) (err error) {
-	out := json.NewEncoder(os.Stdout)
-	if c.Output == "text" {
-		fmt.Printf("program %s, seeds from %d, %d workers%s\n", program.hash, c.First, c.Workers,
-			map[bool]string{true: ", once each", false: ", twice each"}[c.Once])
+func (c *runCommand) batch(program *loaded) error {
+	order, err := c.order()
+	if err != nil {
+		return err
 	}
-	code := 0
-	var broken error
-	var failures []string
-	batch := sim.Batch{Seeds: c.Seeds, For: c.For, Workers: c.Workers, Once: c.Once,
-		StopAt: c.StopAt, Stuck: stuck, Draw: scenario.Draw}
-	if c.Scenario != "" {
-		if batch.Draw, err = scenario.NamedDraw(c.Scenario); err != nil {
-			return &exitError{exitUsage, err.Error()}
-		}
+	c.printHeader(program)
+	started := time.Now()
+	var seen tally
+	order.postponing = func() bool {
+		hasResult := seen.replay != ""
+		return c.QuickStart && (!hasResult || time.Since(started) < quickStartTime)
 	}
-	draw := batch.Draw
-	batch.Draw = func(place uint64) *scenario.Scenario {
-		if len(c.Chosen) > 0 {
-			return draw(c.Chosen[place])
+	running := map[uint64]func(){} // what ends the progress messages of a seed
+	batch := sim.Batch{Seeds: c.Seeds, For: c.For, Workers: c.Workers, Once: c.Once, StopAt: c.StopAt,
+		Unordered: c.QuickStart, Stuck: stuck}
+	batch.Draw = func(uint64) *scenario.Scenario {
+		s := order.next()
+		if running[s.Seed] == nil { // a seed may be named twice
+			running[s.Seed] = c.progress.track(fmt.Sprintf("running seed %d", s.Seed))
 		}
-		return draw(scenario.MixedSeed(c.First, c.Small, place))
+		return s
 	}
 	summary := batch.Run(program.Program, func(seed uint64, result *outcome.Result, err error) {
+		if end := running[seed]; end != nil {
+			end()
+			delete(running, seed)
+		}
 		if err == nil {
-			err = c.show(out, result)
+			err = c.show(result)
 		}
 		if err == nil && c.judged != nil {
 			err = c.judged(seed)
 		}
+		c.progress.printed()
 		if err != nil {
-			broken = fmt.Errorf("seed %d: %w", seed, err)
-			fmt.Fprintf(os.Stderr, "sim: %v\n", broken)
+			seen.broken = true
+			fmt.Fprintf(os.Stderr, "sim: seed %d: %v\n", seed, err)
 			return
 		}
-		code = max(code, exitOf(result.Verdict()))
-		rules := result.Rules()
-		if result.Verdict() == outcome.Inconclusive {
-			rules = []string{result.Unprepared[0].Rule}
-		}
-		if result.Verdict() != outcome.Pass {
-			failures = append(failures, fmt.Sprintf("seed %d: %s: %s: %s",
-				seed, result.Verdict(), strings.Join(rules, ", "), c.replay(seed)))
-		}
+		seen.add(result, c.replay(seed))
 	})
-	if c.Output == "json" {
-		err = out.Encode(struct {
-			sim.Summary
-			Starved []string `json:"starved"`
-		}{summary, summary.Starved(report.RulesOfSeeds())})
-	} else {
-		err = printSummary(os.Stdout, summary)
+	if err := c.printEnd(&summary, &seen, order); err != nil {
+		return err
 	}
-	// Once more at the end, which is what people see of a long log.
-	for _, failure := range failures {
+	return seen.exit(&summary)
+}
+
+// order returns the seeds that the flags name.
+func (c *runCommand) order() (*seedOrder, error) {
+	order := &seedOrder{places: uint64(c.Seeds), draw: scenario.Draw}
+	order.seedAt = func(place uint64) uint64 {
+		if len(c.Chosen) > 0 {
+			return c.Chosen[place]
+		}
+		return scenario.MixedSeed(c.First, c.Small, place)
+	}
+	if c.Scenario == "" {
+		return order, nil
+	}
+	draw, err := scenario.NamedDraw(c.Scenario)
+	if err != nil {
+		return nil, &exitError{exitUsage, err.Error()}
+	}
+	order.draw = draw
+	return order, nil
+}
+
+func (c *runCommand) printHeader(program *loaded) {
+	if c.Output != "text" {
+		return
+	}
+	times := "twice"
+	if c.Once {
+		times = "once"
+	}
+	if c.Details {
+		fmt.Printf("program %s, seeds from %d, %d workers, %s each\n", program.hash, c.First, c.Workers, times)
+	} else {
+		fmt.Printf("Each seed simulates a cluster, injects faults, and checks what the clients saw. It runs %s.\n", times)
+	}
+	c.progress.printed()
+}
+
+// printEnd prints the summary. The failures appear once more, because people see only the end of a long log.
+func (c *runCommand) printEnd(summary *sim.Summary, seen *tally, order *seedOrder) error {
+	if c.Output == "text" && c.Details {
+		if err := printTables(os.Stdout, *summary); err != nil {
+			return err
+		}
+	}
+	for _, failure := range seen.failures {
 		fmt.Fprintln(os.Stderr, failure)
 	}
-	switch {
-	case err != nil:
-		return err
-	case broken != nil:
-		return &exitError{code: exitHarness}
-	case code != 0:
-		return &exitError{code: code}
-	case summary.TooUndecided():
-		return &exitError{exitSafety, "porcupine gave up on more than half a percent of the windows: the batch is not judged"}
-	case summary.TooInconclusive():
-		return &exitError{exitInconclusive, fmt.Sprintf("%d of %d seeds are inconclusive, and %d %% may be",
-			summary.Verdicts[outcome.Inconclusive], summary.Seeds, sim.InconclusivePercent)}
+	fmt.Fprint(os.Stderr, leftOutText(order))
+	if c.Output == "json" {
+		return json.NewEncoder(os.Stdout).Encode(struct {
+			sim.Summary
+			Starved []string `json:"starved"`
+		}{*summary, summary.Starved(report.RulesOfSeeds())})
 	}
-	return nil
+	text := replayHint(seen.replay)
+	if !c.Details {
+		text = summaryText(summary, c.Once) + text
+	}
+	_, err := io.WriteString(os.Stdout, text)
+	return err
 }
 
 // show prints a seed's line and keeps what a failure leaves.
-func (c *runCommand) show(out *json.Encoder, result *outcome.Result) error {
+func (c *runCommand) show(result *outcome.Result) error {
 	replay := c.replay(result.Scenario.Seed)
 	folder := ""
 	if result.Verdict() != outcome.Pass {
@@ -164,9 +201,13 @@ func (c *runCommand) show(out *json.Encoder, result *outcome.Result) error {
 		}
 	}
 	if c.Output == "json" {
-		return out.Encode(jsonLine(result, replay, folder))
+		return json.NewEncoder(os.Stdout).Encode(jsonLine(result, replay, folder))
 	}
-	fmt.Println(result.Line(replay))
+	if c.Details {
+		fmt.Println(result.Line(replay))
+	} else {
+		fmt.Println(seedLine(result))
+	}
 	for _, v := range result.Violations[:min(len(result.Violations), violationsShown)] {
 		fmt.Printf("    %s: %s\n", v.Rule, v.Text)
 	}
@@ -221,52 +262,4 @@ func jsonLine(r *outcome.Result, replay, kept string) line {
 		l.DiffersEvent = &r.Difference.Index
 	}
 	return l
-}
-
-func printSummary(w io.Writer, s sim.Summary) error {
-	fmt.Fprintf(w, "\n%d seeds in %v: ", s.Seeds, s.RealTime.Round(time.Second))
-	for _, v := range []outcome.Verdict{outcome.Pass, outcome.Safety, outcome.Liveness, outcome.Crashed,
-		outcome.Nondeterminism, outcome.Inconclusive} {
-		fmt.Fprintf(w, "%d %s, ", s.Verdicts[v], v)
-	}
-	fmt.Fprintf(w, "%d simulator errors\n", s.Harness)
-	hours := s.RealTime.Hours()
-	fmt.Fprintf(w, "%d client operations, %d events, %v of virtual time; %.0f seeds per hour\n",
-		s.Operations, s.Events, s.Virtual.Round(time.Second), float64(s.Seeds)/hours)
-	fmt.Fprintf(w, "porcupine gave up on %d of %d windows\n\n", s.Undecided, s.Checked(linearizability.UndecidedWindows))
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "FAULT\tINJECTED\tHAPPENED\t\tRULE\tCHECKED")
-	for i := range max(len(s.Faults), len(s.Rules)) {
-		fault, rule := "\t\t", "\t"
-		if i < len(s.Faults) {
-			fault = fmt.Sprintf("%s\t%d\t%d", s.Faults[i].Kind, s.Faults[i].Injected, s.Faults[i].Happened)
-		}
-		if i < len(s.Rules) {
-			rule = fmt.Sprintf("%s\t%d", s.Rules[i].Rule, s.Rules[i].Number)
-		}
-		fmt.Fprintf(table, "%s\t\t%s\n", fault, rule)
-	}
-	fmt.Fprintln(table, "\nCHECKER\tSEEDS\tCHECKS")
-	for _, c := range s.Checkers {
-		fmt.Fprintf(table, "%s\t%d\t%d\n", c.Checker, c.Runs, c.Checks)
-	}
-	fmt.Fprintf(table, "\nthe ledger judged %d messages, %d of them strictly\n", s.Ledger.Messages, s.Ledger.Strict)
-	fmt.Fprintln(table, "ALLOWANCE\tCOVERED\tEXCUSED\tMANUAL")
-	for _, a := range s.Ledger.Allowances {
-		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", a.Name, a.Covered, a.Excused, a.Manual)
-	}
-	fmt.Fprintln(table, "\nEXCUSE\tRULE\tCOVERED\tEXCUSED\tTIME\tWHY")
-	for _, e := range s.Excuses {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%d\t%v\t%s\n", e.Name, e.Rule, e.Covered, e.Excused, e.Time.Round(time.Second), e.Why)
-	}
-	fmt.Fprintln(table, "\nOPERATION\tAIMED FAULTS")
-	for _, operation := range scenario.Operations() {
-		fmt.Fprintf(table, "%s\t%d\n", operation, s.Aimed[operation])
-	}
-	var starved []string
-	for _, rule := range s.Starved(report.RulesOfSeeds()) {
-		starved = append(starved, fmt.Sprintf("%s (%d)", rule, s.RuleSeeds[rule]))
-	}
-	fmt.Fprintf(table, "\nstarved rules, with the seeds that they judged: %s\n", orNothing(strings.Join(starved, ", ")))
-	return table.Flush()
 }

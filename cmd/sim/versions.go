@@ -17,7 +17,8 @@ type otherVersions struct {
 	cache  string // see compile
 	source string // bugs.SourceOf this version
 	// build, if not nil, makes a program that is missing or stale.
-	build func(version, path string) error
+	build    func(version, path string) error
+	progress *progress
 
 	mu       sync.Mutex // guards the fields below
 	programs map[string]func() *wasi.Program
@@ -56,6 +57,7 @@ func (o *otherVersions) load(version string) (*wasi.Program, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer o.progress.announce("loading " + versionName(version) + " for a seed that mixes versions")()
 	program, stop, err := compile(path, o.cache)
 	if err != nil {
 		return nil, err
@@ -95,9 +97,16 @@ func (o *otherVersions) stop() {
 }
 
 func (c *commands) buildVersion(version, path string) error {
-	fmt.Fprintf(os.Stderr, "building the %s version, which a seed needs ...\n", version)
 	if version == scenario.VersionNext {
-		return (&buildCommand{Out: path, Source: c.VersionsFrom, Bug: bugs.NextVersion}).Run()
+		return (&buildCommand{Out: path, Source: c.VersionsFrom, Bug: bugs.NextVersion}).Run(c)
 	}
-	return (&buildCommand{Out: path, Source: c.VersionsFrom, Release: version}).Run()
+	return (&buildCommand{Out: path, Source: c.VersionsFrom, Release: version}).Run(c)
+}
+
+// versionName returns what progress messages call another version.
+func versionName(version string) string {
+	if version == scenario.VersionNext {
+		return "the next version"
+	}
+	return "release " + version
 }

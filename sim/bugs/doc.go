@@ -28,7 +28,7 @@
 // A hunt passes over the seeds in which a bug cannot show. "Needs one of" names kinds of faults, and "Needs all of"
 // names features, such as backups or webhook.
 //
-// The nightly run hunts the bugs that are due on its day ([Bug.DueOn]).
+// The nightly run hunts the bugs that are due on its day ([Bug.DueOn]). Most of them share one program ([SharedOn]).
 //
 // # Groups
 //

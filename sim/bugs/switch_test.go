@@ -38,3 +38,25 @@ func TestEveryGroupFitsInOneProgram(t *testing.T) {
 		}
 	}
 }
+
+// One program has the bugs of all nights here, because 14 builds would take too long.
+func TestTheBugsOfANightFitInOneProgram(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plants some 200 bugs, and compiles them")
+	}
+	var names []string
+	for day := range uint64(Nights) {
+		shared, err := SharedOn(moduleDir, t.TempDir(), day)
+		require.NoError(t, err)
+		require.NotEmpty(t, shared)
+		for _, bug := range shared {
+			require.Equal(t, day, bug.Night())
+			names = append(names, bug.Name)
+		}
+	}
+	t.Logf("%d bugs share the program of their night", len(names))
+	overlay, err := switchedOverlay(moduleDir, t.TempDir(), names)
+	require.NoError(t, err)
+	output, err := compile(overlay, packages(t, names))
+	require.NoError(t, err, "%s", output)
+}

@@ -197,6 +197,9 @@ func (k FaultKind) damagesVictim() bool { return k.is(damagesData) && k.row().dr
 // Everywhere reports whether a fault of this kind needs no hosts to happen to.
 func (k FaultKind) Everywhere() bool { return k.is(everywhere) }
 
+// Term returns the common name for faults of this kind, such as "network partition". Related kinds share a term.
+func (k FaultKind) Term() string { return cmp.Or(k.row().term, string(k)) }
+
 // Story returns how reports describe the kind. known is false if the simulator has no such kind.
 func (k FaultKind) Story() (story FaultStory, known bool) {
 	row := k.row()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -85,7 +86,7 @@ func BodiesIn(p []byte) []string {
 			return tokens
 		}
 		p = p[at:]
-		end := bytes.IndexFunc(p[:min(len(p), tokenMax)], func(r rune) bool { return r <= ' ' || r > '~' })
+		end := slices.IndexFunc(p[:min(len(p), tokenMax)], func(b byte) bool { return b <= ' ' || b > '~' })
 		if end > 0 && len(p) > end+9 && p[end] == ' ' && p[end+9] == ' ' {
 			tokens = append(tokens, string(p[:end]))
 		}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/linearizability"
+	"chasqui/sim"
+	"chasqui/sim/bugs"
+	"chasqui/sim/outcome"
+	"chasqui/sim/scenario"
+)
+
+func TestTheLineOfASeedSaysWhatWasBrokenAndChecked(t *testing.T) {
+	result := &outcome.Result{Scenario: &scenario.Scenario{Seed: 7}, PorcupineOperations: 2,
+		History: make([]linearizability.Operation, 3)}
+	const checked = "; porcupine checked 2 operations, the other checkers 3"
+	require.Equal(t, "seed 7                passed: no faults"+checked, seedLine(result))
+
+	result.Injected = []outcome.FaultCount{{Kind: scenario.BitRot, Number: 1}, {Kind: scenario.Cut, Number: 2},
+		{Kind: scenario.Kill, Number: 3}, {Kind: scenario.Ring, Number: 2}, {Kind: scenario.WallJump, Number: 1}}
+	result.Violations = []outcome.Violation{{Rule: "lost"}}
+	require.Equal(t, "seed 7                FAILED (a guarantee was violated): "+
+		"9 faults (network partition, crash, clock skew, ...)"+checked, seedLine(result))
+}
+
+func TestEachFaultHasACommonName(t *testing.T) {
+	for _, sort := range scenario.FaultKinds() {
+		require.NotEqual(t, string(sort.Kind), sort.Kind.Term(), "its row in sim/scenario/faultkinds.go needs a term")
+	}
+}
+
+func TestTheSummaryIsShortAndEndsWithTheReplayOfTheFirstFailure(t *testing.T) {
+	var seen tally
+	lost := []outcome.Violation{{Rule: "lost"}}
+	for i, violations := range [][]outcome.Violation{nil, lost, lost} {
+		seed := uint64(i + 1)
+		result := &outcome.Result{Scenario: &scenario.Scenario{Seed: seed}, Violations: violations}
+		seen.add(result, new(commands).replayOf("", seed, ""))
+	}
+	summary := &sim.Summary{Seeds: 3, Verdicts: map[outcome.Verdict]int{outcome.Pass: 1, outcome.Safety: 2},
+		Operations: 900, PorcupineOperations: 700, Events: 5000, Virtual: 5 * time.Minute, RealTime: time.Minute,
+		Faults: []sim.FaultTotal{{Kind: scenario.Power, Injected: 4}, {Kind: scenario.Cut, Happened: 1}},
+		Rules:  []outcome.RuleCount{{Rule: "idle"}, {Rule: "lost", Number: 9}, {Rule: "undecided-windows", Number: 8}}}
+	require.Equal(t, `
+3 seeds in 1m0s, or 180 per hour: 1 passed, 2 failed
+  simulated    5m0s of cluster time, 5000 events
+  injected     4 faults (power loss)
+  porcupine    checked 700 client operations for linearizability, and gave up on 0 of 8 parts of histories
+  checkers     applied 2 rules to 900 client operations and to the state of the hosts
+  determinism  3 of 3 seeds ran twice with identical events
+For tables of all faults and rules, use make sim DETAILS=1 or bin/sim run --details.
+To replay a seed and read its story: make sim SEED=2
+`, summaryText(summary, false)+replayHint(seen.replay))
+	require.Contains(t, summaryText(summary, true), "determinism  not checked")
+	require.Equal(t, &exitError{code: exitSafety}, seen.exit(summary))
+}
+
+func TestAHuntNamesTheBugsThatItLeavesOut(t *testing.T) {
+	text := unhuntedText([]bugs.Bug{{Name: "one"}, {Name: "two"}}, 5)
+	require.Equal(t, "without 2 of 5 bugs, because the time ran out: one two", strings.TrimSpace(text))
+}
