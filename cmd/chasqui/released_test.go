@@ -22,9 +22,10 @@ import (
 // names. Each line has a name and facts about it, between tabs. releasedvalues.json has what its commands print.
 //
 // Programs and scripts work with the next version as they are, so a test fails if any of it is gone. After a release,
-// add a line for it to sim/scenario/released.txt, and record its interfaces again:
+// add a line for it to sim/scenario/released.txt, record its interfaces again, and record its data directories:
 //
 //	go test ./cmd/chasqui -run TestWhatWasReleasedIsStillThere -release
+//	go test ./cmd/chasqui -run TestRecordedDataOfReleasesOpens -record
 const releasedFile = "testdata/released.txt"
 
 var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a release")

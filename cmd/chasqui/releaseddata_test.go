@@ -1,0 +1,172 @@
+//go:build unix
+
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/chaos/stored"
+	"chasqui/node/level/feature"
+	"chasqui/node/localcluster"
+	"chasqui/sim/bugs"
+	"chasqui/sim/scenario"
+)
+
+// recordingsDir has a directory for each release, with an archive for each of the recordedCases. The keys in the
+// archives were generated for the recording, and protect nothing else.
+const recordingsDir = "testdata/releases"
+
+const recordCommand = "go test ./cmd/chasqui -run TestRecordedDataOfReleasesOpens -record"
+
+var recordMissing = flag.Bool("record", false, "build and run the releases that lack recordings in "+recordingsDir)
+
+// firstLevelWithBackups is the level of the first release that has "chasqui backup".
+const firstLevelWithBackups = 5
+
+// recordedCase is a way in which a release leaves data behind.
+type recordedCase struct {
+	name       string
+	firstLevel int    // earlier releases do not support the case
+	server     string // the command that the release runs
+	signal     syscall.Signal
+	// snapshots makes the release take snapshots all the time. Otherwise so few messages are only in the journal.
+	// "chasqui dev" has no setting for it.
+	snapshots bool
+	backup    bool // only a backup and the keyring are recorded
+	// open starts the current version on the unpacked recording.
+	open func(*drill)
+}
+
+const (
+	recordedDev   = "dev --slots 2"
+	recordedUp    = "up --slots 2 --balancers 1 --frontends 1"
+	recordedAlone = "serve --slots 2 --alone --self 127.0.0.1"
+)
+
+var recordedCases = []recordedCase{
+	{name: "dev-sigint", server: recordedDev, signal: syscall.SIGINT, open: openRecordedDev},
+	{name: "dev-sigkill", server: recordedDev, signal: syscall.SIGKILL, open: openRecordedDev},
+	{name: "up-sigint", server: recordedUp, signal: syscall.SIGINT, open: openRecordedCluster, snapshots: true},
+	{name: "up-sigkill", server: recordedUp, signal: syscall.SIGKILL, open: openRecordedCluster},
+	{name: "alone-sigint", server: recordedAlone, signal: syscall.SIGINT, open: openRecordedAlone, snapshots: true,
+		firstLevel: feature.Newcomers},
+	{name: "alone-sigkill", server: recordedAlone, signal: syscall.SIGKILL, open: openRecordedAlone,
+		firstLevel: feature.Newcomers},
+	{name: "backup", server: recordedDev, signal: syscall.SIGINT, open: restoreRecordedBackup, backup: true,
+		firstLevel: firstLevelWithBackups},
+}
+
+// TestRecordedDataOfReleasesOpens starts the current version on data that each release has written. With -short it
+// checks only the oldest and the latest release.
+func TestRecordedDataOfReleasesOpens(t *testing.T) {
+	releases := scenario.Releases()
+	for i, release := range releases {
+		t.Run(release.Name(), func(t *testing.T) {
+			workDir := t.TempDir()
+			program := filepath.Join(workDir, "chasqui")
+			build := sync.OnceValue(func() error { return bugs.BuildRelease("../..", workDir, program, release.Commit) })
+			for _, c := range recordedCases {
+				if release.Level < c.firstLevel {
+					continue
+				}
+				t.Run(c.name, func(t *testing.T) {
+					archive, err := filepath.Abs(filepath.Join(recordingsDir, release.Name(), c.name+".tar.gz"))
+					require.NoError(t, err)
+					_, err = os.Stat(archive)
+					if os.IsNotExist(err) && *recordMissing {
+						require.NoError(t, build())
+						c.record(t, release, program, archive)
+					}
+					require.FileExists(t, archive, "record it with: %s", recordCommand)
+					if testing.Short() && i > 0 && i < len(releases)-1 {
+						t.Skip("-short opens only the data of the oldest and the latest release")
+					}
+					runDrill(t, "", func(d *drill) { c.check(d, release, archive) })
+				})
+			}
+		})
+	}
+}
+
+func (c recordedCase) check(d *drill, release scenario.Release, archive string) {
+	recorded := unpackRecording(d.T, archive, d.folder)
+	require.Equal(d, release.Commit, recorded.Commit)
+	// Virtual time begins in 2000. It continues where the recording ended, so that no timeout has expired.
+	time.Sleep(time.Until(recorded.Time))
+	d.Setenv("CHASQUI_AUTH", "off")
+	d.Setenv("CHASQUI_ENDPOINT", drillEndpoint)
+	d.sqs = d.client(recordingKey)
+	c.open(d)
+	if c.backup {
+		recorded.Messages.CheckRestored(d.T, d.sqs)
+	} else {
+		recorded.Messages.Check(d.T, d.sqs)
+	}
+	if topic := recorded.Topic; topic != nil {
+		d.run("topic publish " + topic.Name + " after")
+		stored.Drain(d.T, d.sqs, map[string][]string{topic.Queue: {topic.Published, "after"}})
+	}
+}
+
+func openRecordedDev(d *drill) {
+	d.start("dev", recordedDev+" --data data")
+	awaitRecordedServer(d)
+}
+
+func openRecordedAlone(d *drill) {
+	d.start("serve", recordedAlone+" --data data --listen 127.0.0.1:9324"+smallJournal)
+	awaitRecordedServer(d)
+}
+
+// openRecordedCluster starts the three metadata hosts, the three backend hosts and the frontend of "chasqui up". That
+// command itself starts processes, which cannot run in virtual time.
+func openRecordedCluster(d *drill) {
+	cluster := readRecordedCluster(d.T, "data")
+	for _, p := range cluster.Processes {
+		if p.Role == localcluster.Metadata || p.Role == localcluster.Backend {
+			d.start(p.ID, strings.Join(cluster.Args(p, "data"), " ")+smallJournal)
+		}
+	}
+	keyring := filepath.Join("data", keyringFile)
+	if !cluster.Keyring { // "chasqui up" also creates it for a release that had none
+		d.run("keyring create " + keyring)
+	}
+	frontend := cluster.Of(localcluster.Frontend)[0]
+	d.start(frontend.ID, fmt.Sprintf("frontend --id %s --listen 127.0.0.1:9324 --control %s --metadata %s --keyring %s %s",
+		frontend.ID, frontend.RPC, strings.Join(cluster.Addresses(localcluster.Metadata), ","), keyring,
+		strings.Join(cluster.KeyArgs(frontend.ID, "data"), " ")))
+	awaitRecordedServer(d)
+}
+
+func readRecordedCluster(t *testing.T, data string) *localcluster.File {
+	text, err := os.ReadFile(filepath.Join(data, "cluster.json"))
+	require.NoError(t, err)
+	var cluster localcluster.File
+	require.NoError(t, json.Unmarshal(text, &cluster))
+	return &cluster
+}
+
+// restoreRecordedBackup starts with a data directory that has only the keyring.
+func restoreRecordedBackup(d *drill) {
+	openRecordedDev(d)
+	d.run("restore backup --data data")
+}
+
+func awaitRecordedServer(d *drill) {
+	d.await(func() error {
+		_, err := d.sqs.ListQueues(d.Context(), &sqs.ListQueuesInput{})
+		return err
+	})
+}
