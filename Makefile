@@ -18,19 +18,26 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 # All targets, the scripts in .ci and package sim/bugs compile with the same flags, so that they share Go's build cache.
-# Tables for debuggers take a sixth of the compile time, and stack traces and profiles do not need them. DEBUG=1 adds them.
+# Tables for debuggers take a sixth of the compile time, and stack traces and profiles do not need them. DEBUG=1 adds
+# them. .ci/toolexec changes only how fast the compiler is.
 SHARED_FLAGS := -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false)
-export GOFLAGS := $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(SHARED_FLAGS)
+export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) $(SHARED_FLAGS) "-toolexec='$(CURDIR)/.ci/toolexec'"
+GO_BUILD := go build $(if $(DEBUG),,-ldflags=-w)
+# Code that is only checked and never run needs no optimization, which is more than half of the compiler's work.
+UNOPTIMIZED := -N -l -dwarf=false
 
 .DEFAULT_GOAL := help
-.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
+.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+goflags:
+	@printenv GOFLAGS
+
 build: ## build bin/chasqui; DEBUG=1 for a debugger
 	@[ -e bin/chasqui ] || echo "The first build takes a minute or two on two free cores. Later ones take seconds."
-	go build $(if $(DEBUG),,-ldflags=-w) -o bin/chasqui ./cmd/chasqui
+	@.ci/progress "building bin/chasqui" $(GO_BUILD) -o bin/chasqui ./cmd/chasqui
 
 run: build ## build, then run the whole system in one process on 127.0.0.1:9324
 	bin/chasqui dev
@@ -45,7 +52,8 @@ COUNTED = 2>&1 | { ok=0; all=$$(echo "$$packages" | wc -l); while IFS= read -r l
 
 # Property tests draw the same cases each time here, and new ones in "make test-all".
 test: export RAPID_SEED ?= 1
-test: ## test every package, and a cluster of processes that loses a host: some minutes the first time, then less
+test: build ## test every package, and a cluster of processes that loses a host: some minutes the first time, then less
+	@# The build comes first, because two go commands at the same time would both compile the product.
 	@# The package that waits longest goes on beside the others, which have what it leaves. Then comes the cluster by
 	@# itself, because its test measures how soon it is back; never from the cache, which does not see the binary.
 	@packages=$$(go list ./...); { nice go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 \
@@ -74,12 +82,12 @@ lint: ## gofmt, go vet, staticcheck, and actionlint for the workflows
 	$(ACTIONLINT)
 
 wasm: ## build and vet for wasip1, the form in which a simulator runs the product
-	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./cmd/chasqui
-	GOOS=wasip1 GOARCH=wasm go vet ./cmd/chasqui ./cmd/playground
+	GOOS=wasip1 GOARCH=wasm go build -gcflags='./...=$(UNOPTIMIZED)' -o /dev/null ./cmd/chasqui
+	GOOS=wasip1 GOARCH=wasm go vet -gcflags='./...=$(UNOPTIMIZED)' ./cmd/chasqui ./cmd/playground
 
 mac: ## build for macOS, where no test runs, and vet the product and its tests for it
-	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/chasqui
-	GOOS=darwin GOARCH=arm64 go vet ./cmd/chasqui/... $(RACED)
+	GOOS=darwin GOARCH=arm64 go build -gcflags='all=$(UNOPTIMIZED)' -ldflags=-w -o /dev/null ./cmd/chasqui
+	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=$(UNOPTIMIZED)' ./cmd/chasqui/... $(RACED)
 
 race: ## run the tests of the parts with the race detector
 	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $$(go list $(RACED) | grep -vx chasqui/backend/queue)
@@ -105,10 +113,9 @@ sim-build: bin/sim ## build the simulator, and the product's binary for it, with
 
 # Without the programs of other versions, which only seeds and some scenarios need.
 bin/sim:
-	@if [ -z "$(CHECKED)" ]; then \
-	go run ./sim/wasi/unchecked bin/engine && go build -tags unchecked -modfile bin/engine/go.mod -o bin/sim ./cmd/sim; \
-	else go build -o bin/sim ./cmd/sim; fi
-	bin/sim build bin/chasqui.wasm
+	@.ci/progress "building the simulator" sh -c 'if [ -z "$(CHECKED)" ]; then go run ./sim/wasi/unchecked bin/engine && \
+	$(GO_BUILD) -tags unchecked -modfile bin/engine/go.mod -o bin/sim ./cmd/sim; else $(GO_BUILD) -o bin/sim ./cmd/sim; fi'
+	@bin/sim build bin/chasqui.wasm
 
 # Seeds mix this version with the last release, and open what releases stored. Each is built as it was.
 $(RELEASED:%=bin/chasqui-%.wasm): bin/chasqui-%.wasm:
@@ -119,8 +126,9 @@ FIRST ?= 1
 FOR ?= 3m
 # SMALL is the percentage of small seeds. "bin/sim mix" measures which is best.
 SMALL ?= 65
-sim: bin/sim ## simulate a batch of seeds, or one: make sim SEED=7; SMALL=100 for small seeds only
-	@bin/sim --versions-from . $(if $(SEED),replay --seed $(SEED),run --first $(FIRST) --for $(FOR) --small $(SMALL))
+sim: bin/sim ## simulate a batch of seeds, or one: make sim SEED=7; SMALL=100 for small seeds only; DETAILS=1 for tables
+	@bin/sim --versions-from . $(if $(SEED),replay --seed $(SEED),\
+		run --quick-start --first $(FIRST) --for $(FOR) --small $(SMALL) $(if $(DETAILS),--details))
 
 # CPU bounds the processor time that is spent on each bug.
 CPU ?= 10m
@@ -218,6 +226,9 @@ compare: build bin/bench ## measure this version and another one in turns: make 
 	if [ ! -e $$old ]; then source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $$commit | tar -x -C "$$source"; \
 	out=$$(pwd)/$$old; (cd "$$source" && go build -buildvcs=false -o "$$out" ./cmd/chasqui); fi; \
 	$(call measure,bin/bench --costs bin/chasqui $$old,5)
+
+durations: ## measure the first build, the tests, make sim and the gate, here and at a release: AGAINST=COMMIT ONLY="build test"
+	.ci/durations "$(AGAINST)" $(ONLY)
 
 # FAUXQS is an emulator of SQS, the last version for Node.js 20.
 FAUXQS := fauxqs@1.9.2

@@ -48,7 +48,7 @@ jobs:
           go-version: "1.26"
           check-latest: true # with all security fixes
       # The date begins the numbers of a night's seeds, so every night has others.
-      - run: make sim-build sim FIRST="$(date +%Y%m%d)00000" FOR=3h
+      - run: make sim-build sim FIRST="$(date +%Y%m%d)00000" FOR=3h DETAILS=1
       - uses: actions/upload-artifact@v6
         if: failure()
         with:

@@ -21,7 +21,7 @@ func TestTwoWeeksOfNightsHuntEachBugWithinTheTimeOfTheJob(t *testing.T) {
 	}
 	// In minutes of one core: the programs of all versions, and the program or the test of a bug.
 	const setup, build = 15, 2
-	hunt := number(".ci/long", `bin/sim bugs --day "\$day" --cpu (\d+)m`)
+	hunt := number(".ci/long", `bugs --day "\$day" --cpu (\d+)m`)
 	limit := number(".github/workflows/nightly.yml", `parts: bugs, minutes: (\d+)`)
 	all, hunts := catalogue(t), map[string]int{}
 	for day := uint64(20_000); day < 20_014; day++ {

@@ -80,30 +80,51 @@ func TestReleasedVersionsHaveMoreRoom(t *testing.T) {
 	}
 }
 
-// TestTheSeedsOfTheGateMixVersions fails if a new release, or a change of the draws, leaves a version out of the gate.
+// TestTheSeedsOfTheGateMixVersions fails if a new release, or a change of the draws, leaves a version without a seed.
 func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
-	gate, err := os.ReadFile("../../.ci/run")
+	versions, features := drawnByList(t, ".ci/run", "seeds")
+	require.Subset(t, features, []string{"backups", "core", "catch-up", "still-leaders"})
+	last, _ := ReleaseOf(VersionPrevious)
+	ofGate := []string{"", VersionNext, last.Name()}
+	requireVersions(t, "the gate", versions, ofGate)
+	require.Subset(t, ofGate, versions, "the gate builds only these versions")
+
+	var earlier []string
+	for _, release := range Releases() {
+		if release != last {
+			earlier = append(earlier, release.Name())
+		}
+	}
+	versions, _ = drawnByList(t, ".ci/long", "release_seeds")
+	requireVersions(t, ".ci/long releases", versions, earlier)
+}
+
+// drawnByList returns the versions and features of the seeds in an array of a shell script.
+func drawnByList(t *testing.T, script, array string) (versions, features []string) {
+	text, err := os.ReadFile("../../" + script)
 	require.NoError(t, err)
-	found := regexp.MustCompile(`(?m)^seeds=\(([\d ]+)\)`).FindStringSubmatch(string(gate))
-	require.NotNil(t, found, "the gate has no list of seeds")
-	var versions, features []string
+	found := regexp.MustCompile(`(?m)^` + array + `=\(([\d ]+)\)`).FindStringSubmatch(string(text))
+	require.NotNil(t, found, "%s has no array %s", script, array)
 	for _, word := range strings.Fields(found[1]) {
 		seed, err := strconv.ParseUint(word, 10, 64)
 		require.NoError(t, err)
-		versions, features = append(versions, Draw(seed).Versions), append(features, Draw(seed).Features()...)
+		s := Draw(seed)
+		versions = append(versions, s.Versions)
+		features = append(features, s.Features()...)
 	}
-	require.Subset(t, features, []string{"backups", "core", "catch-up", "still-leaders"})
-	wanted := []string{"", VersionNext}
-	for _, release := range Releases() {
-		wanted = append(wanted, release.Name())
-	}
+	return versions, features
+}
+
+// requireVersions names a seed for each wanted version that is not among the drawn ones.
+func requireVersions(t *testing.T, where string, drawn, wanted []string) {
 	for _, version := range wanted {
-		if !slices.Contains(versions, version) {
-			seed := uint64(1)
-			for Draw(seed).Versions != version {
-				seed++
-			}
-			t.Errorf("no seed of the gate has the version %q: seed %d would", version, seed)
+		if slices.Contains(drawn, version) {
+			continue
 		}
+		seed := uint64(1)
+		for Draw(seed).Versions != version {
+			seed++
+		}
+		t.Errorf("no seed of %s has the version %q: seed %d would", where, version, seed)
 	}
 }
