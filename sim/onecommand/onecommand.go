@@ -1,12 +1,13 @@
 // Package onecommand lets a simulated process build the parser of its own command only. A seed starts some 50
 // processes, and the parser of all commands would take a twelfth of its time. The patch one-command of package sim/bugs
-// calls this package. The product itself does not.
+// calls this package, and so do the tests of cmd/chasqui. The product itself does not.
 package onecommand
 
 import (
 	"cmp"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -20,11 +21,20 @@ func Only[Line any]() kong.Option {
 	if os.Getenv(Variable) == "" || len(os.Args) < 2 {
 		return kong.IgnoreFields()
 	}
+	return Named[Line](os.Args[1])
+}
+
+// Named returns an option that leaves out all top-level commands but one. It leaves out nothing if no command has the
+// name.
+func Named[Line any](command string) kong.Option {
 	line := reflect.TypeFor[Line]()
-	others, found := otherCommands(line, os.Args[1])
+	others, found := otherCommands(line, command)
 	if !found {
 		return kong.IgnoreFields()
 	}
+	// kong ignores fields by name, so a command stays if a global flag has the same name.
+	flags := flagFields(line)
+	others = slices.DeleteFunc(others, func(name string) bool { return slices.Contains(flags, name) })
 	return kong.IgnoreFields("^" + line.Name() + `\.(` + strings.Join(others, "|") + ")$")
 }
 
@@ -43,6 +53,21 @@ func otherCommands(line reflect.Type, command string) (others []string, found bo
 		}
 	}
 	return others, found
+}
+
+// flagFields returns the fields of the flags that all commands have.
+func flagFields(line reflect.Type) (names []string) {
+	for field := range line.Fields() {
+		_, isCommand := field.Tag.Lookup("cmd")
+		switch {
+		case isCommand:
+		case field.Anonymous && field.Type.Kind() == reflect.Struct:
+			names = append(names, flagFields(field.Type)...)
+		default:
+			names = append(names, field.Name)
+		}
+	}
+	return names
 }
 
 // Whole returns the commands of a parser if it knows all, and otherwise none. The variables of a command that was left

@@ -31,3 +31,16 @@ func TestOnlyTheNamedCommandIsKnown(t *testing.T) {
 	require.Equal(t, all[1:], known("dns-records"))
 	require.Equal(t, all, known("--help"))
 }
+
+func TestAFlagWithTheNameOfAnotherCommandStays(t *testing.T) {
+	type Global struct{ Context string }
+	type lineWithFlag struct {
+		Global
+		Status  struct{} `cmd:""`
+		Context struct{} `cmd:""`
+	}
+	var parsed lineWithFlag
+	_, err := kong.Must(&parsed, Named[lineWithFlag]("status")).Parse([]string{"status", "--context=shop"})
+	require.NoError(t, err)
+	require.Equal(t, "shop", parsed.Global.Context)
+}
