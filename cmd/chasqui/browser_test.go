@@ -18,8 +18,46 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend/services/exam"
 	"chasqui/node/nodetest"
 )
+
+// TestTheConsoleOpensInABrowser shows each kind of page once, and is short enough for the gate. It fails on an error in
+// a page, and start fails it on a panic in the server.
+func TestTheConsoleOpensInABrowser(t *testing.T) {
+	tab := nodetest.Browser(t)
+	for _, auth := range []string{"off", "on"} {
+		t.Run("auth "+auth, func(t *testing.T) {
+			v := &visitor{T: t, tab: tab, downloads: t.TempDir()}
+			dev := devOf(t, "--slots=1", "--auth="+auth, "--admin="+freeAddress(t))
+			dev.exam = exam.Only(nil, nil) // without surprises: it only adds the page of its report
+			defer start(t, dev.Listen, dev.run).stop()
+			const receive = "msg receive orders --visibility 0s --wait 0s"
+			mustRun(t, "queue create orders --dlq dead --max-receives 1", "msg send orders poison", receive, receive,
+				"topic create news", "topic subscribe news orders --dead-letter dead")
+			id := strings.Fields(mustRun(t, "msg send orders hello"))[2]
+			v.shows("msg peek dead", "poison")
+			pages := [][2]string{ // the path, and a text that the page must show
+				{"", "2 queues"}, {"queues", "orders"}, {"queues/ACCOUNT/orders", "hello"},
+				{"queues/ACCOUNT/orders/first", "hello"}, {"queues/ACCOUNT/orders/" + id, id},
+				{"topics", "news"}, {"topics/ACCOUNT/news", "orders"},
+				{"dead-letters", "orders"}, {"dead-letters/ACCOUNT/dead", "poison"},
+				{"hosts", "backend-1"}, {"activity", "orders"}, {"exam", "Exam"},
+			}
+			if auth == "on" {
+				mustRun(t, "user create alice")
+				pages = append(pages, [2]string{"users/ACCOUNT/alice", "alice"})
+			}
+			v.enter(strings.TrimSpace(mustRun(t, "console")))
+			v.do("settle()")
+			for _, page := range pages {
+				v.do("visitAndSee(%q, %q)", strings.Replace(page[0], "ACCOUNT", account, 1), page[1])
+			}
+			v.use("queues/orders", "Send a message", "body: 'typed'", "Sent")
+			v.shows("msg peek orders", "typed")
+		})
+	}
+}
 
 // TestTheConsoleWorksAfterTheTutorial uses the console of a real system, which the tests of package console do not.
 func TestTheConsoleWorksAfterTheTutorial(t *testing.T) {

@@ -63,6 +63,12 @@ async function visit(page) {
   await settle();
 }
 
+// visitAndSee shows a page, and waits until it has a text.
+async function visitAndSee(page, text) {
+  await visit(page);
+  await until(() => one('main').innerText.includes(text));
+}
+
 // A button's label has the heading of its section, and its kind has the page without names and numbers too.
 const label = (b) => `${b.textContent.trim()} ${b.closest('section')?.querySelector('h2')?.textContent ?? ''}`;
 const kind = (b) => `${location.pathname.replace(/\d{12}\/[^/]+/, '')} ${label(b)}`.replace(/\d+/g, 'N');
