@@ -82,6 +82,9 @@ var drills = map[string]func(*drill){
 	"cells-full":           cellsFull,
 }
 
+// shortDrills are the drills that -short runs: one each about messages, limits, clients, certificates and backups.
+var shortDrills = []string{"message-stuck", "cap-reached", "client-denied", "certificate-ends", "backup-fails"}
+
 // drilledWithProcesses has the drills that are tests of their own.
 var drilledWithProcesses = map[health.Code]func(*testing.T){
 	health.MessagesMissing: TestAQueueGoesOnWithoutWhatIsLost,
@@ -118,10 +121,10 @@ func TestEveryFindingWithACommandHasADrill(t *testing.T) {
 func TestFollowingTheAdviceEndsTheFinding(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(drills)) {
 		t.Run(name, func(t *testing.T) {
-			code, variant, _ := strings.Cut(name, " ")
-			if testing.Short() && (variant != "" || health.Code(code).Remedy() != "" && health.Code(code).Unhealthy()) {
-				t.Skip("-short leaves out variants and the troubles of hosts: each drill takes a second or two")
+			if !slices.Contains(shortDrills, name) {
+				skipLongDrill(t)
 			}
+			code, _, _ := strings.Cut(name, " ")
 			runDrill(t, code, drills[name])
 		})
 	}

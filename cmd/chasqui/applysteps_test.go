@@ -58,6 +58,10 @@ func (s *stepper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
+	skipLongDrill(t)
+	if !besideOthers(t) {
+		return
+	}
 	dev := devOf(t, "--slots=1", "--auth=on")
 	system := start(t, dev.Listen, dev.run)
 	defer system.stop()
@@ -247,6 +251,9 @@ topics:
 }
 
 func TestAStoredPolicyIsDeclaredAgainWithANotice(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	const file = `
 queues:
   q: {delay: %d, policy: {Statement: {Effect: Deny, Principal: "*", Action: "sqs:PurgeQueue", Resource: "*",

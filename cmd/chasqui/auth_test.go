@@ -115,6 +115,9 @@ func interruptRotation(t *testing.T, key, data string) {
 // TestAKeyringIsRotated replaces the key of a running system, and exports it. Access keys and messages from before stay
 // good.
 func TestAKeyringIsRotated(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	dev := devOf(t, "--slots=1", "--auth=on")
 	file := filepath.Join(dev.Data, keyringFile)
 	before, err := os.ReadFile(file)

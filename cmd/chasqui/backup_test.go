@@ -20,7 +20,7 @@ import (
 
 // A backup of one process is restored into a cluster of several hosts with another number of slots.
 func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	first := devOf(t, "--push-allow=127.0.0.1/32")
@@ -176,7 +176,7 @@ func TestABackupIsCheckedWithoutACluster(t *testing.T) {
 
 // The queues of a backup may come from shards, and go to several cells, and the other way round.
 func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	queues := []string{"orders", "invoices", "refunds", "sensors"}

@@ -25,6 +25,7 @@ func backupFails(d *drill) {
 }
 
 func TestThreeMachinesMakeOneBackupForEachPeriod(t *testing.T) {
+	skipLongDrill(t)
 	runDrill(t, "", func(d *drill) {
 		const flags = "--backup-to backups --backup-every 1m --backup-keep 3"
 		d.found(3, flags)
@@ -108,7 +109,7 @@ func TestWrongSettingsOfBackupsAreRefused(t *testing.T) {
 		serve + "--backup-to s3://bucket":         "a bucket and a prefix",
 		serve + "--backup-to gs://bucket/b":       "neither a folder",
 	} {
-		_, err := parse(t, strings.Split(line, " ")...)
+		_, err := parseQuickly(t, strings.Split(line, " ")...)
 		require.ErrorContains(t, err, want, line)
 	}
 }

@@ -99,6 +99,7 @@ func capNear(d *drill) {
 }
 
 func TestAWorkerThatExtendsItsTimeoutRaisesNoAlarm(t *testing.T) {
+	skipLongDrill(t)
 	runDrill(t, "", func(d *drill) {
 		d.dev("")
 		d.run("queue create q")

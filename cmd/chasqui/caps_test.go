@@ -12,6 +12,9 @@ import (
 
 // The messages that wait in the topic fill the account, and must still reach their queue.
 func TestATopicWaitsForAQueueAtItsCap(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	dev := devOf(t, "--slots=2")
 	defer start(t, dev.Listen, dev.run).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)

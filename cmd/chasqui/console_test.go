@@ -31,12 +31,24 @@ var update = flag.Bool("update", false, "rewrite testdata/*.txt")
 // so. Words after "<<" are the lines of its standard input. Ids, handles, times and addresses, which differ from run to
 // run, are written as words in capitals.
 func TestConsole(t *testing.T) {
+	if !scriptBesideOthers(t, "testdata/console.txt") {
+		return
+	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
 	system := start(t, dev.Listen, dev.run)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
 	playScript(t, "testdata/console.txt", newMask(dev.Listen, dev.Data))
+}
+
+// scriptBesideOthers is besideOthers for a test that plays a script. It opens the script in this process too, so that
+// the go command does not use a cached result after the script has changed.
+func scriptBesideOthers(t *testing.T, file string) bool {
+	t.Helper()
+	_, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return *update || besideOthers(t)
 }
 
 // latestConsumers has those of the last minute, whom a frontend reports now and then.
@@ -140,9 +152,10 @@ func runCommand(t *testing.T, command string) string {
 	line := commandLine{Global: cli.Global{
 		Stdin: strings.NewReader(strings.Join(strings.Fields(stdin), "\n")), Stdout: &out, Stderr: &errors,
 	}}
-	parser, err := newParser(&line, func(int) {})
+	args := words(command)
+	parser, err := newParser(&line, func(int) {}, onlyCommandOf(args))
 	require.NoError(t, err)
-	ctx, err := parser.Parse(words(command))
+	ctx, err := parser.Parse(args)
 	if err == nil {
 		err = ctx.Run(&line.Global)
 	}

@@ -81,6 +81,9 @@ func TestWhatCommandsUse(t *testing.T) {
 
 // A command for one cluster on this machine must not do its work in that of the context.
 func TestDataNamesTheCluster(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	meant, current := devOf(t, "--slots=1", "--auth=on"), devOf(t, "--slots=1")
 	for _, dev := range []*devCommand{meant, current} {
 		system := start(t, dev.Listen, dev.run)

@@ -129,6 +129,7 @@ func TestSubscribeAndApplyJudgeAPolicyWithTheTagsOfItsQueue(t *testing.T) {
 }
 
 func TestApplyOfTagsAloneKeepsOnlyDeclaredSubscriptions(t *testing.T) {
+	skipLongDrill(t)
 	runDrill(t, "", func(d *drill) {
 		statement := func(effect, team string) string {
 			return `{"Effect":"` + effect + `","Principal":"*","Action":"sqs:SendMessage","Resource":"*",` +

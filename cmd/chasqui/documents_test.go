@@ -46,7 +46,8 @@ func TestCommandsInDocumentsAreThere(t *testing.T) {
 					args[i] = strings.NewReplacer(`'`, "", `"`, "").Replace(args[i])
 				}
 				// Files and contexts that a reader has are not here.
-				if _, err := parse(t, args...); !errors.Is(err, fs.ErrNotExist) && cli.ExitCode(err, 0) != cli.ExitNotFound {
+				_, err := parseQuickly(t, args...)
+				if !errors.Is(err, fs.ErrNotExist) && cli.ExitCode(err, 0) != cli.ExitNotFound {
 					assert.NoError(t, err, "%s: %s", name, strings.TrimSpace(line))
 				}
 				parsed++

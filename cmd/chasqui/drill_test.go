@@ -71,6 +71,34 @@ type smallDisk struct {
 
 func (s smallDisk) Free() (int64, error) { return s.free.Load(), nil }
 
+// unsyncedDisk leaves out fsync, which takes real time and much of a drill's CPU time. No drill loses power.
+type unsyncedDisk struct{ node.Disk }
+
+func (u unsyncedDisk) Create(name string) (node.File, error) { return unsynced(u.Disk.Create(name)) }
+
+func (u unsyncedDisk) Open(name string) (node.File, error) { return unsynced(u.Disk.Open(name)) }
+
+func (unsyncedDisk) SyncDir(string) error { return nil }
+
+type unsyncedFile struct{ node.File }
+
+func (unsyncedFile) Sync() error { return nil }
+
+func unsynced(file node.File, err error) (node.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return unsyncedFile{file}, nil
+}
+
+// skipLongDrill leaves a drill out of -short.
+func skipLongDrill(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a long drill, which takes seconds of CPU time")
+	}
+}
+
 func runDrill(t *testing.T, code string, steps func(*drill)) {
 	_, release := cli.UntilSignal() // the runtime's goroutines for signals must begin outside of virtual time
 	release()
@@ -116,17 +144,21 @@ func (d *drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 		d.network.Connect(host)
 		host.Network, host.OpenFilesMax, host.MemoryMax = network, int(d.openFiles.Load()), 0
 		host.Problems = health.NewList(func() time.Time { return time.Now().Add(time.Duration(d.ahead.Load())) })
+		if host.Disk != nil {
+			host.Disk = unsyncedDisk{host.Disk}
+		}
 		if host.Disk != nil && d.free.Load() != 0 {
 			host.Disk = smallDisk{host.Disk, &d.free}
 		}
 		host.Fail = func(err error) { d.Errorf("%s: %v", command, err) }
 	}
 	line := commandLine{Global: cli.Global{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Machine: machine}}
-	parser, err := newParser(&line, func(int) {})
+	args := words(command)
+	parser, err := newParser(&line, func(int) {}, onlyCommandOf(args))
 	if err != nil {
 		return nil, err
 	}
-	selected, err := parser.Parse(words(command))
+	selected, err := parser.Parse(args)
 	return func() error { return selected.Run(&line.Global) }, err
 }
 

@@ -51,10 +51,10 @@ type commandLine struct {
 	commands.Commands `embed:""`
 }
 
-// run carries out one command line. exit is what --help ends with.
-func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
+// run carries out one command line. exit is what --help ends with. The options are for the parser.
+func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kong.Option) error {
 	line := commandLine{Global: cli.Global{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}}
-	parser, err := newParser(&line, exit)
+	parser, err := newParser(&line, exit, options...)
 	if err != nil {
 		return fmt.Errorf("command line: %w", err)
 	}
@@ -87,7 +87,7 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 	}
 	if wrong != nil {
 		if len(command.Children) > 0 && args[len(args)-1] == command.Name { // such as "chasqui queue"
-			return run(append(args, "--help"), stdout, stderr, exit)
+			return run(append(args, "--help"), stdout, stderr, exit, options...)
 		}
 		if meant := commandsCalled(parser.Model.Node, args[0]); command == parser.Model.Node && len(meant) > 0 {
 			return cli.Misused("there is no command %s, but there is %s (see: chasqui --help)", args[0],
@@ -150,10 +150,10 @@ func withCode(err error) error {
 	return err
 }
 
-// newParser returns a parser that fills line in.
-func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
+// newParser returns a parser that fills line in. Tests add options that leave out commands, which saves time.
+func newParser(line *commandLine, exit func(int), more ...kong.Option) (*kong.Kong, error) {
 	file := &configFile{global: &line.Global}
-	parser, err := kong.New(line,
+	options := []kong.Option{
 		kong.Name("chasqui"),
 		kong.Description(description),
 		longHelp(),
@@ -175,7 +175,8 @@ func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
 		kong.Writers(line.Stdout, line.Stderr),
 		kong.Exit(exit),
 		kong.Bind(&line.Global),
-	)
+	}
+	parser, err := kong.New(line, append(options, more...)...)
 	if err != nil {
 		return nil, err
 	}

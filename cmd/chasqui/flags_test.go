@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,13 +18,37 @@ import (
 	"chasqui/frontend/balancer"
 	"chasqui/metadata"
 	"chasqui/node"
+	"chasqui/sim/onecommand"
 )
+
+// onlyCommandOf returns an option that leaves out the commands which a command line does not need. Building the parser
+// of all commands takes much longer than most commands do.
+func onlyCommandOf(args []string) kong.Option {
+	hasConfig := os.Getenv("CHASQUI_CONFIG") != "" ||
+		slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--config") })
+	readAllCommands := []string{"completion", "config", "man"}
+	if len(args) == 0 || hasConfig || slices.Contains(readAllCommands, args[0]) {
+		return kong.IgnoreFields()
+	}
+	return onecommand.Named[commandLine](args[0])
+}
 
 // parse reads a command line as run does, without carrying it out.
 func parse(t *testing.T, args ...string) (*commandLine, error) {
 	t.Helper()
+	return parseWith(t, args)
+}
+
+// parseQuickly is parse for a test that does not depend on the other commands.
+func parseQuickly(t *testing.T, args ...string) (*commandLine, error) {
+	t.Helper()
+	return parseWith(t, args, onlyCommandOf(args))
+}
+
+func parseWith(t *testing.T, args []string, options ...kong.Option) (*commandLine, error) {
+	t.Helper()
 	line := commandLine{Global: cli.Global{Stdout: io.Discard, Stderr: io.Discard}}
-	parser, err := newParser(&line, func(int) {})
+	parser, err := newParser(&line, func(int) {}, options...)
 	require.NoError(t, err)
 	_, err = parser.Parse(args)
 	return &line, err
@@ -130,7 +155,7 @@ func TestCommandLinesThatCannotBe(t *testing.T) {
 		{[]string{"status", "--output=xml"}, "output"},
 		{[]string{"fly"}, "fly"},
 	} {
-		_, err := parse(t, c.args...)
+		_, err := parseQuickly(t, c.args...)
 		require.ErrorContains(t, err, c.says, "%q", c.args)
 	}
 }
@@ -173,10 +198,11 @@ func requireHelp(t *testing.T, n *kong.Node) {
 			continue
 		}
 		name := strings.Join(wordsOf(command), " ")
+		args := append(wordsOf(command), "--help")
 		var out bytes.Buffer
 		// The program exits after the help; without an exit the command would run.
 		require.PanicsWithValue(t, "exit", func() {
-			_ = run(append(strings.Fields(name), "--help"), &out, io.Discard, func(int) { panic("exit") })
+			_ = run(args, &out, io.Discard, func(int) { panic("exit") }, onlyCommandOf(args))
 		}, name)
 		require.Contains(t, out.String(), "Example", name)
 		require.Contains(t, out.String(), "chasqui "+name, name)

@@ -36,7 +36,7 @@ func TestDevGetsMoreSlots(t *testing.T) {
 
 // The numbers behind those of the first cell belong to the second one.
 func TestCellsGetMoreSlotsWhileHostsDie(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	t.Setenv(programVariable, "1")

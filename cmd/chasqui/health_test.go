@@ -42,7 +42,7 @@ func requireProblem(t *testing.T, data string, code health.Code, host string) {
 
 // TestStatusTellsWhatIsWrong brings a cluster of real processes into trouble, one after the other.
 func TestStatusTellsWhatIsWrong(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	t.Setenv(programVariable, "1")

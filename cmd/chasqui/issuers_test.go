@@ -21,7 +21,7 @@ func TestIssuersThatCannotBe(t *testing.T) {
 			"--login-operators=admins"}},
 		{"must not be empty", []string{"--issuer-audience="}},
 	} {
-		_, err := parse(t, append([]string{"up"}, c.args...)...)
+		_, err := parseQuickly(t, append([]string{"up"}, c.args...)...)
 		require.ErrorContains(t, err, c.reason)
 	}
 }

@@ -24,6 +24,9 @@ const openFilesOfChild = "256"
 // Connections to its clients' port and to all internal ones may take no file descriptor that a system needs for its
 // journals, its other hosts and the clients that it has.
 func TestMoreConnectionsThanDescriptorsAtEveryPort(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	data, address := t.TempDir(), freeAddress(t)
 	s := start(t, address, func(ctx context.Context, g *cli.Global) error {
 		child := exec.CommandContext(ctx, "sh", "-c", `ulimit -n `+openFilesOfChild+` && exec "$0" "$@"`,

@@ -99,7 +99,7 @@ func (c *storedCopy) flip(t *testing.T, at int) {
 // A long backlog is damaged on all three hosts of a cluster: most of it at different bytes, and one run at the same
 // one. Consumers get everything but that run, after an operator has given it up.
 func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	t.Setenv(programVariable, "1")

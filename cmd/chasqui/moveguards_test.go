@@ -46,7 +46,8 @@ func newTwoServices(t *testing.T, queue, region string, old, here map[string]str
 // run returns all that a command says, and its exit code.
 func (s *twoServices) run(command string) (string, int) {
 	var said bytes.Buffer
-	err := run(strings.Fields(command+" -c here"), &said, &said, nil)
+	args := strings.Fields(command + " -c here")
+	err := run(args, &said, &said, nil, onlyCommandOf(args))
 	if err == nil {
 		return said.String(), 0
 	}

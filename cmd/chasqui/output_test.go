@@ -14,6 +14,7 @@ import (
 )
 
 func TestAServerStartsServesAndStopsWhileItsOutputIsNotRead(t *testing.T) {
+	t.Parallel()
 	reader, writer, err := os.Pipe()
 	require.NoError(t, err)
 	defer reader.Close()

@@ -64,6 +64,7 @@ func TestSystemsHaveTheirQueuesFromTheStart(t *testing.T) {
 
 // TestApplyingWaitsForTheService: only an outage is worth another try, and only a refusal is the file's fault.
 func TestApplyingWaitsForTheService(t *testing.T) {
+	t.Parallel()
 	asked := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if asked++; asked <= 4 { // which is more often than the SDK tries

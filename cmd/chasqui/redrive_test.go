@@ -41,6 +41,9 @@ func requireBodies(t *testing.T, queue string, want ...string) {
 }
 
 func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
 	system := start(t, dev.Listen, dev.run)
 	defer system.stop()

@@ -100,7 +100,7 @@ func (s *served) on(name, command string) string {
 }
 
 func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s := newServed(t)

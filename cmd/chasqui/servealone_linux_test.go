@@ -17,6 +17,7 @@ import (
 
 // Containers get a new host name at each start, and no DNS knows it. The second start also has TLS.
 func TestOneMachineSurvivesANewHostName(t *testing.T) {
+	skipLongDrill(t)
 	if said, err := exec.Command("unshare", "--uts", "hostname", "test").CombinedOutput(); err != nil {
 		t.Skipf("a process cannot get a host name of its own here: %v: %s", err, said)
 	}

@@ -105,6 +105,7 @@ func aloneOutdated(d *drill) {
 }
 
 func TestOneMachineGoesOnIfItsGrowthIsAbandoned(t *testing.T) {
+	skipLongDrill(t)
 	runDrill(t, "", func(d *drill) {
 		d.alone(machineA)
 		require.Contains(d, d.run("status"), oneCopy)
@@ -183,6 +184,7 @@ func TestOneMachineGrowsUnderANewNameAndIsReplaced(t *testing.T) {
 }
 
 func TestOneMachineThatHasGrownNeverFoundsItsClusterAgain(t *testing.T) {
+	skipLongDrill(t)
 	runDrill(t, "", func(d *drill) {
 		d.alone(machineA)
 		d.sendToAllModes("kept")

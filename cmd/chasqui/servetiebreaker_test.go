@@ -72,7 +72,7 @@ func TestSettingsThatContradictATiebreakerAreRefused(t *testing.T) {
 }
 
 func TestATiebreakerKeepsItsRole(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s := newServed(t)

@@ -32,7 +32,7 @@ var views = []string{"output", "pprof", "queue ls --counts", "queue ls --deleted
 // flagsOf returns the flags of a command by their names, after a command line has been read.
 func flagsOf(t *testing.T, words []string, args ...string) map[string]*kong.Flag {
 	t.Helper()
-	parser, err := newParser(new(commandLine), func(int) {})
+	parser, err := newParser(new(commandLine), func(int) {}, onlyCommandOf(words))
 	require.NoError(t, err)
 	ctx, err := parser.Parse(append(words, args...))
 	require.NoError(t, err, "%q", words)
@@ -99,7 +99,9 @@ func TestOnlySettingsComeFromElsewhere(t *testing.T) {
 			for _, word := range slices.Backward(words) {
 				file = word + ": {" + file + "}"
 			}
-			_, err := parse(t, "version", "--config="+writeConfig(t, file))
+			// The file has a section for this command only, so the parser needs no other.
+			withFile := slices.Concat(words, args, []string{"--config=" + writeConfig(t, file)})
+			_, err := parseWith(t, withFile, onlyCommandOf(words))
 			for _, name := range refused {
 				require.ErrorContains(t, err, strconv.Quote(name)+" can be given on the command line only", file)
 			}

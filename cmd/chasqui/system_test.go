@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -43,10 +44,18 @@ const (
 // setting, which "serve" would not hand on.
 const programVariable = "TEST_BINARY_IS_CHASQUI"
 
+// testGCPercent trades memory for CPU time: the tests make much garbage and keep little.
+const testGCPercent = 400
+
 func TestMain(m *testing.M) {
 	if os.Getenv(programVariable) != "" {
 		main()
 		return
+	}
+	debug.SetGCPercent(testGCPercent)
+	// Each command would parse the certificates of this machine's bundle, and no test uses them.
+	if err := os.Unsetenv("AWS_CA_BUNDLE"); err != nil {
+		panic(err)
 	}
 	os.Exit(withContexts(m.Run))
 }
@@ -207,7 +216,8 @@ func (s *system) receive(n int) []string {
 func runStatus(t *testing.T, args ...string) (status.Report, int) {
 	t.Helper()
 	var out bytes.Buffer
-	err := run(append([]string{"status", "-o", "json"}, args...), &out, io.Discard, nil)
+	args = append([]string{"status", "-o", "json"}, args...)
+	err := run(args, &out, io.Discard, nil, onlyCommandOf(args))
 	code := 0
 	if err != nil {
 		var exit exitCode
@@ -232,7 +242,7 @@ func requireHealthy(t *testing.T, data string) {
 // devOf and upOf return a command with a data folder and an address of its own, as its command line makes it.
 func devOf(t *testing.T, args ...string) *devCommand {
 	t.Helper()
-	line, err := parse(t, append([]string{"dev", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
+	line, err := parseQuickly(t, append([]string{"dev", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
 	require.NoError(t, err)
 	return &line.Dev
@@ -240,7 +250,7 @@ func devOf(t *testing.T, args ...string) *devCommand {
 
 func upOf(t *testing.T, args ...string) *upCommand {
 	t.Helper()
-	line, err := parse(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
+	line, err := parseQuickly(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, panics.CheckFolder(filepath.Join(line.Up.Data, "logs"))) })
@@ -296,7 +306,7 @@ func requireNowhere(t *testing.T, data, text string) {
 }
 
 func TestUpSurvivesTheDeathOfEveryRole(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	t.Setenv(programVariable, "1")

@@ -63,6 +63,9 @@ func readScreen(keys *os.File) *nodetest.Output {
 
 // TestOnATerminal: what people see fits on their screen, colours only stress it, and what changes is rewritten.
 func TestOnATerminal(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	dev := devOf(t, "--slots=1")
 	system := start(t, dev.Listen, dev.run)
 	defer system.stop()

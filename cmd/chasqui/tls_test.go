@@ -48,6 +48,9 @@ func certified(t *testing.T, address string) (args []string, file string) {
 // TestClientsUseTLS sends signed requests through a balancer and TLS. Policies see the client's address, and that it
 // uses TLS.
 func TestClientsUseTLS(t *testing.T) {
+	if !drillBesideOthers(t) {
+		return
+	}
 	t.Setenv(programVariable, "1")
 	address := freeAddress(t)
 	args, file := certified(t, address)
@@ -118,6 +121,9 @@ func hasLoopback(ip string) bool {
 }
 
 func TestDevWithTLS(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
 	address := freeAddress(t)
 	args, file := certified(t, address)
 	s := start(t, address, devOf(t, append(args, "--slots=1", "--auth=on")...).run)

@@ -14,6 +14,9 @@ import (
 
 // TestTopics plays testdata/topics.txt, as TestConsole does with another script.
 func TestTopics(t *testing.T) {
+	if !scriptBesideOthers(t, "testdata/topics.txt") {
+		return
+	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
 	system := start(t, dev.Listen, dev.run)
 	defer system.stop()
