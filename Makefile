@@ -18,11 +18,13 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 # All targets, the scripts in .ci and package sim/bugs compile with the same flags, so that they share Go's build cache.
-# Tables for debuggers take a sixth of the compile time, and stack traces and profiles do not need them. DEBUG=1 adds
-# them. .ci/toolexec changes only how fast the compiler is.
-SHARED_FLAGS := -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false)
-export GOFLAGS := $(shell go env GOFLAGS 2>/dev/null) $(SHARED_FLAGS) "-toolexec='$(CURDIR)/.ci/toolexec'"
-GO_BUILD := go build $(if $(DEBUG),,-ldflags=-w)
+# Tables for debuggers take a sixth of the compile time, and stack traces and profiles do not need them. DEBUG=1 keeps
+# them. The user's own GOFLAGS come last, and so take precedence.
+SHARED_FLAGS := $(if $(filter 1,$(DEBUG)),,-trimpath -gcflags=all=-dwarf=false)
+# This only makes the compiler faster. GOFLAGS cannot express a path with quotes.
+TOOLEXEC := $(if $(findstring ',$(CURDIR))$(findstring ",$(CURDIR)),,"-toolexec='$(CURDIR)/.ci/toolexec'")
+export GOFLAGS := $(SHARED_FLAGS) $(TOOLEXEC) $(shell GOTOOLCHAIN=local go env GOFLAGS 2>/dev/null)
+GO_BUILD := go build $(if $(SHARED_FLAGS),-ldflags=-w)
 # Code that is only checked and never run needs no optimization, which is more than half of the compiler's work.
 UNOPTIMIZED := -N -l -dwarf=false
 
@@ -128,7 +130,7 @@ FOR ?= 3m
 SMALL ?= 65
 sim: bin/sim ## simulate a batch of seeds, or one: make sim SEED=7; SMALL=100 for small seeds only; DETAILS=1 for tables
 	@bin/sim --versions-from . $(if $(SEED),replay --seed $(SEED),\
-		run --quick-start --first $(FIRST) --for $(FOR) --small $(SMALL) $(if $(DETAILS),--details))
+		run --quick-start --first $(FIRST) --for $(FOR) --small $(SMALL) $(if $(filter 1,$(DETAILS)),--details))
 
 # CPU bounds the processor time that is spent on each bug.
 CPU ?= 10m

@@ -102,8 +102,15 @@ func TestOnlySettingsComeFromElsewhere(t *testing.T) {
 			// The file has a section for this command only, so the parser needs no other.
 			withFile := slices.Concat(words, args, []string{"--config=" + writeConfig(t, file)})
 			_, err := parseWith(t, withFile, onlyCommandOf(words))
-			for _, name := range refused {
-				require.ErrorContains(t, err, strconv.Quote(name)+" can be given on the command line only", file)
+			errs := []error{err}
+			if !testing.Short() { // any other command rejects the file too
+				_, err = parse(t, "version", "--config="+writeConfig(t, file))
+				errs = append(errs, err)
+			}
+			for _, err := range errs {
+				for _, name := range refused {
+					require.ErrorContains(t, err, strconv.Quote(name)+" can be given on the command line only", file)
+				}
 			}
 		})
 	}

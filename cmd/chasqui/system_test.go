@@ -77,6 +77,9 @@ func besideOthers(t *testing.T) bool {
 	alone.Env = append(os.Environ(), aloneVariable+"="+t.Name())
 	said, err := alone.CombinedOutput()
 	require.NoError(t, err, "%s", said)
+	if bytes.Contains(said, []byte("--- SKIP: "+t.Name()+" ")) {
+		t.Skipf("its process has skipped it: %s", bytes.Join(bytes.Fields(said), []byte(" ")))
+	}
 	return false
 }
 

@@ -134,6 +134,10 @@ func (c *bugsCommand) Run(cli *commands) error {
 		end := cli.progress.track("hunting " + bug.Name)
 		h, err := c.hunt(cli, bug)
 		end()
+		if errors.Is(err, bugs.ErrSkipped) {
+			fmt.Fprintf(os.Stderr, "without %s, because %v\n", bug.Name, err)
+			continue
+		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", bug.Name, err)
 		}

@@ -70,9 +70,16 @@ func (c *replayCommand) Run(cli *commands) error {
 			}
 		}
 	}
-	end := func() {}
-	if !c.Logs && options.Progress == nil { // otherwise the logs or the virtual time show that it runs
-		end = cli.progress.track(fmt.Sprintf("running seed %d", s.Seed))
+	running, end := fmt.Sprintf("running seed %d twice", s.Seed), func() {}
+	if c.Once {
+		running = fmt.Sprintf("running seed %d", s.Seed)
+	}
+	switch {
+	case c.Logs: // they show that it runs
+	case options.Progress != nil:
+		fmt.Fprintln(os.Stderr, running, "...")
+	default:
+		end = cli.progress.track(running)
 	}
 	result, err := sim.RunTwice(s, program.Program, c.Once, options)
 	end()
@@ -155,14 +162,14 @@ func quote(word string) string {
 func watched() sim.Options {
 	options := sim.Options{Stuck: stuck}
 	if stderrIsTerminal() {
-		options.Progress = func(at time.Duration) { fmt.Fprintf(os.Stderr, "\r%-10v", at) }
+		options.Progress = func(at time.Duration) { fmt.Fprintf(os.Stderr, "\rsimulated time: %-12v", at) }
 	}
 	return options
 }
 
 func clearProgress() {
 	if stderrIsTerminal() {
-		fmt.Fprintf(os.Stderr, "\r%10s\r", "")
+		fmt.Fprintf(os.Stderr, "\r%28s\r", "")
 	}
 }
 

@@ -34,7 +34,7 @@ func TestSeedsWithOtherVersionsArePostponedAndNotLost(t *testing.T) {
 	postponing := true
 	order := orderOf(0, &postponing, odd)
 	require.Equal(t, []uint64{2, 4}, take(order, 2))
-	require.Equal(t, "without 2 seeds, because the batch ended before it had built other versions of chasqui: 1 3\n",
+	require.Equal(t, "without 2 seeds, because seeds that mix two versions of chasqui run only in a longer batch: 1 3\n",
 		leftOutText(order))
 	postponing = false
 	require.Equal(t, []uint64{1, 3, 5, 6, 7}, take(order, 5))

@@ -85,8 +85,8 @@ func summaryText(s *sim.Summary, once bool) string {
 	}
 	row("simulated", "%v of cluster time, %d events", s.Virtual.Round(time.Second), s.Events)
 	row("injected", "%s", faultsText(faults))
-	row("porcupine", "checked %d client operations for linearizability, and gave up on %d of %d parts of histories",
-		s.PorcupineOperations, s.Undecided, s.Checked(linearizability.UndecidedWindows))
+	row("porcupine", "checked %d client operations for linearizability, in %d searches of which %d hit their limit",
+		s.PorcupineOperations, s.Checked(linearizability.UndecidedWindows), s.Undecided)
 	row("checkers", "applied %d rules to %d client operations and to the state of the hosts", rules, s.Operations)
 	if once {
 		row("determinism", "not checked: each seed ran once")
@@ -132,7 +132,7 @@ func leftOutText(order *seedOrder) string {
 	}
 	reason := "the batch ended first"
 	if count == len(order.postponed) {
-		reason = "the batch ended before it had built other versions of chasqui"
+		reason = "seeds that mix two versions of chasqui run only in a longer batch"
 	}
 	return fmt.Sprintf("without %s, because %s: %s\n", counted(count, "seed"), reason, seeds)
 }

@@ -49,7 +49,7 @@ func TestTheSummaryIsShortAndEndsWithTheReplayOfTheFirstFailure(t *testing.T) {
 3 seeds in 1m0s, or 180 per hour: 1 passed, 2 failed
   simulated    5m0s of cluster time, 5000 events
   injected     4 faults (power loss)
-  porcupine    checked 700 client operations for linearizability, and gave up on 0 of 8 parts of histories
+  porcupine    checked 700 client operations for linearizability, in 8 searches of which 0 hit their limit
   checkers     applied 2 rules to 900 client operations and to the state of the hosts
   determinism  3 of 3 seeds ran twice with identical events
 For tables of all faults and rules, use make sim DETAILS=1 or bin/sim run --details.

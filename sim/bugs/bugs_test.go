@@ -227,6 +227,9 @@ func TestTestsFindTheirBugs(t *testing.T) {
 		t.Run(bug.Name, func(t *testing.T) {
 			t.Parallel() // most of them wait for what the bug prevents
 			found, err := FoundByTest(moduleDir, t.TempDir(), &bug)
+			if errors.Is(err, ErrSkipped) {
+				t.Skip(err)
+			}
 			require.NoError(t, err)
 			require.True(t, found)
 		})

@@ -2,6 +2,7 @@ package bugs
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -89,19 +90,27 @@ func Sources(source string) (files []string, err error) {
 	return files, nil
 }
 
-// FoundByTest reports whether the Test of a bug fails if the bug is planted. Other errors come from Overlay.
+// ErrSkipped means that the Test of a bug cannot run on this machine, for example without a browser.
+var ErrSkipped = errors.New("its test is skipped on this machine")
+
+// FoundByTest reports whether the Test of a bug fails if the bug is planted. Errors: ErrSkipped, or those of Overlay
+// and the compiler.
 func FoundByTest(source, workDir string, bug *Bug) (found bool, err error) {
 	overlay, err := Overlay(source, workDir, bug.Name)
 	if err != nil {
 		return false, err
 	}
-	args := append([]string{"test", "-vet=off", "-overlay", overlay, "-run", "^" + bug.Test + "$"}, sharedFlags()...)
+	args := []string{"test", "-v", "-vet=off", "-overlay", overlay, "-run", "^" + bug.Test + "$"}
+	args = append(args, sharedFlags()...)
 	command := exec.Command("go", append(args, "./"+cmp.Or(bug.Package, path.Dir(bug.Hunks[0].File)))...)
 	command.Dir = source
 	command.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the Makefile
 	text, err := command.CombinedOutput()
 	if err != nil && !strings.Contains(string(text), "--- FAIL: "+bug.Test) {
 		return false, fmt.Errorf("run %s with %s: %w\n%s", bug.Test, bug.Name, err, text)
+	}
+	if err == nil && strings.Contains(string(text), "--- SKIP: "+bug.Test) {
+		return false, ErrSkipped
 	}
 	return err != nil, nil
 }

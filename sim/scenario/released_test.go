@@ -87,7 +87,10 @@ func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 	last, _ := ReleaseOf(VersionPrevious)
 	ofGate := []string{"", VersionNext, last.Name()}
 	requireVersions(t, "the gate", versions, ofGate)
-	require.Subset(t, ofGate, versions, "the gate builds only these versions")
+	for _, array := range []string{"seeds", "small", "repeated"} {
+		drawn, _ := drawnByList(t, ".ci/run", array)
+		require.Subset(t, ofGate, drawn, "the gate builds only these versions")
+	}
 
 	var earlier []string
 	for _, release := range Releases() {
