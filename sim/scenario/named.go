@@ -49,7 +49,8 @@ func readNamed(text string) (all []NamedScenario) {
 
 // withoutSteadyWork are scenarios whose clients do only what is said here.
 var withoutSteadyWork = []string{
-	"asynchronous-loss", "event-for-three-queues", "host-dies", "playground", "slow-disk", "two-backends-away",
+	"asynchronous-loss", "event-for-three-queues", "host-dies", "long-polls", "playground", "slow-disk",
+	"two-backends-away",
 }
 
 // manyRuns lets most messages of a long queue wait on the disks.
@@ -118,6 +119,7 @@ var besidesFaults = map[string]Scenario{
 		}},
 	},
 	"long-delays":          {Topology: manyRuns, Workload: lateReminders()},
+	"long-polls":           {Workload: quietQueue()},
 	LossBacklog:            endsWith(LossBacklog, Topology{SnapshotEntries: 15, OpenMessages: 16}),
 	LossCatalog:            endsWith(LossCatalog, Topology{}),
 	LossCell:               endsWith(LossCell, Topology{Cells: 2}),
@@ -233,4 +235,16 @@ var besidesFaults = map[string]Scenario{
 		{Queue: "orders", Rate: 10, BatchMax: 1, BodyBytesMin: 50, BodyBytesMax: 500, Marked: 0.5, Posts: true},
 	}}},
 	"wiped-and-away": {Topology: Topology{Slots: 3}, Workload: reminders()},
+}
+
+// quietQueue has so few sends that only the end of a visibility timeout can wake a long poll in time.
+func quietQueue() workload.Plan {
+	const name = "quiet"
+	return workload.Plan{
+		Queues: []workload.Queue{{Name: name, VisibilitySeconds: 1}},
+		Producers: []workload.Producer{
+			{Queue: name, Rate: 0.2, Even: true, BatchMax: 1, BodyBytesMin: 50, BodyBytesMax: 500},
+		},
+		Consumers: []workload.Consumer{{Queue: name, Max: 1, WaitSeconds: 4, ThinkMs: 50, Forget: 0.6}},
+	}
 }
