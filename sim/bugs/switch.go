@@ -147,7 +147,7 @@ func switches(name, right, wrong string) (insertions []insertion, err error) {
 		}
 		old, was := before.Decls[i].(*ast.FuncDecl)
 		changed, is := after.Decls[i].(*ast.FuncDecl)
-		if !was || !is || before.of(old.Type) != after.of(changed.Type) {
+		if !was || !is || before.of(old.Type) != after.of(changed.Type) || hidesResultType(changed.Type) {
 			return nil, errNoSwitch
 		}
 		call := fmt.Sprintf("func() %s(); return", after.of(changed.Body))
@@ -158,6 +158,27 @@ func switches(name, right, wrong string) (insertions []insertion, err error) {
 			fmt.Sprintf(" if plantedBugs[%q] { %s };", name, call)})
 	}
 	return insertions, nil
+}
+
+// hidesResultType reports whether a parameter or a result has a name that the type of a result uses, as in
+// "(result result)". The body of such a function cannot repeat its results.
+func hidesResultType(signature *ast.FuncType) (hides bool) {
+	if signature.Results == nil {
+		return false
+	}
+	declared := map[string]bool{}
+	for _, field := range slices.Concat(signature.Params.List, signature.Results.List) {
+		for _, name := range field.Names {
+			declared[name.Name] = true
+		}
+	}
+	for _, field := range signature.Results.List {
+		for n := range ast.Preorder(field.Type) {
+			name, ok := n.(*ast.Ident)
+			hides = hides || ok && declared[name.Name]
+		}
+	}
+	return hides
 }
 
 // goFile is a parsed file. Its Decls lack the imports.
