@@ -36,6 +36,13 @@ func newIssuer(t *testing.T, w *servicetest.RoleWorld) (from *issuer.Issuer, end
 	from, err := issuer.Start()
 	require.NoError(t, err)
 	t.Cleanup(from.Close)
+	return from, trustIssuer(t, w, from)
+}
+
+// trustIssuer lets the issuer's token for podSubject get the role, and starts a frontend, which reads the issuer's keys
+// at once.
+func trustIssuer(t *testing.T, w *servicetest.RoleWorld, from *issuer.Issuer) (endpoint string) {
+	t.Helper()
 	name := strings.TrimPrefix(from.URL(), "https://")
 	w.SetRole(func(i *catalog.Identity) {
 		i.Trust.Policy = `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",` +
@@ -48,7 +55,7 @@ func newIssuer(t *testing.T, w *servicetest.RoleWorld) (from *issuer.Issuer, end
 	client := webtoken.NewClient(w.Host.Network, trusted)
 	_, endpoint = protect(w, withIssuers(webtoken.New(w.Host, "sts.amazonaws.com",
 		[]webtoken.Source{client.FromURL(from.URL())})))
-	return from, endpoint
+	return endpoint
 }
 
 func withIssuers(issuers *webtoken.Issuers) func(*servicetest.Setup) {
@@ -212,10 +219,12 @@ func TestWhichRefusedTokensAreOfClients(t *testing.T) {
 }
 
 func TestTheSDKRetriesWhileTheIssuerIsAway(t *testing.T) {
-	from, endpoint := newIssuer(t, servicetest.NewRoleWorld(t))
+	from, err := issuer.Start()
+	require.NoError(t, err)
 	token, err := from.Token(podSubject)
 	require.NoError(t, err)
-	from.Close()
+	from.Close() // before the frontend starts, or it might have read the keys already
+	endpoint := trustIssuer(t, servicetest.NewRoleWorld(t), from)
 	client := awssts.New(awssts.Options{BaseEndpoint: &endpoint, Region: "us-east-1",
 		Retryer: retry.AddWithMaxBackoffDelay(retry.NewStandard(), time.Millisecond)})
 	_, err = client.AssumeRoleWithWebIdentity(t.Context(), &awssts.AssumeRoleWithWebIdentityInput{
