@@ -94,7 +94,7 @@ func (c *commands) loadSwitched(source, file string, all []bugs.Bug) (program *l
 	}
 	work, err := os.MkdirTemp("", "chasqui-bugs-")
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
+		return nil, nil, fmt.Errorf("make a directory to build in: %w", err)
 	}
 	defer os.RemoveAll(work)
 	grouped := *c
@@ -120,7 +120,7 @@ func (l *loaded) with(bug string) *loaded {
 func (c *commands) loadBugged(source string, names ...string) (program *loaded, stop func(), err error) {
 	work, err := os.MkdirTemp("", "chasqui-bugs-")
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
+		return nil, nil, fmt.Errorf("make a directory to build in: %w", err)
 	}
 	defer func() {
 		if removing := os.RemoveAll(work); removing != nil && err == nil {

@@ -38,7 +38,7 @@ type runCommand struct {
 
 // Help is shown by sim run --help.
 func (*runCommand) Help() string {
-	return `Prints one line per seed: the verdict, the injected faults, and how many operations of the clients were checked.
+	return `Prints one line per seed: the verdict, the injected faults, and how many client operations were checked.
 A failure leaves a directory with story.md, timeline.html, porcupine.html, history.jsonl, config.json and replay.sh. If
 --for ends a batch before it has run all --seeds, a line names the seeds that were left out.
 
