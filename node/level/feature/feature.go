@@ -221,3 +221,9 @@ const (
 	// Newcomers lets a slot with one replica get two more at once, and a single machine change its address.
 	Newcomers = 11
 )
+
+// Level 12.
+const (
+	// PushBatchSize lets a queue limit the number of records in one push. Earlier frontends would push up to ten.
+	PushBatchSize = 12
+)
