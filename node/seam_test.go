@@ -35,9 +35,9 @@ var open = []string{
 // needed any more fails the test.
 var exceptions = map[exception]string{
 	{"node/tasks.go", "go statement"}: "Tasks is the place where goroutines start",
-	{"cmd/chasqui/console.go", "os.Stat"}: "the pages lie beside the program, and a simulated one has " +
+	{"cmd/chasqui/daemon/console.go", "os.Stat"}: "the pages lie beside the program, and a simulated one has " +
 		"none",
-	{"cmd/chasqui/console.go", "os.DirFS"}: "as above",
+	{"cmd/chasqui/daemon/console.go", "os.DirFS"}: "as above",
 	{"cmd/chasqui/cli/host_real.go",
 		"path/filepath.EvalSymlinks"}: "a simulated disk has no links, and its program has a file of its own",
 	{"cmd/chasqui/cli/signals_unix.go",

@@ -18,7 +18,6 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/node/identity"
-	"chasqui/node/replicas"
 )
 
 // get returns what an admin address answers.
@@ -61,87 +60,16 @@ func TestDevIsReadyWhenItsKeyIsThere(t *testing.T) {
 				}
 			}
 		}()
-		return command.run(ctx, g)
+		return command.RunUntil(ctx, g)
 	}).stop()
 	require.NoError(t, <-found)
-}
-
-// A rolling restart waits for /readyz. A host that runs but has not been accepted yet must not let it go on.
-func TestABackendHostIsNotReadyBeforeItIsAccepted(t *testing.T) {
-	line, err := parse(t, append(roleOn("backend", "b", t.TempDir(), "127.0.0.1:0"), "--plain-cluster",
-		"--admin=127.0.0.1:0")...)
-	require.NoError(t, err)
-	p, err := line.Backend.open(&line.Global)
-	require.NoError(t, err)
-	defer p.stop()
-	status, _ := get(t, p.admin.Address(), "/livez")
-	require.Equal(t, http.StatusOK, status)
-	status, text := get(t, p.admin.Address(), "/readyz")
-	require.Equal(t, http.StatusServiceUnavailable, status)
-	require.Equal(t, "b: waits to be accepted by the metadata service\n", text)
-	status, _ = get(t, p.admin.Address(), "/metrics/queues")
-	require.Equal(t, http.StatusOK, status)
-}
-
-// A host that is not yet in all of its groups is not ready: the operator would restart the next host, and slots would
-// lack a majority.
-func TestWhenABackendHostIsReady(t *testing.T) {
-	group := func(role, leader string) replicas.Status {
-		return replicas.Status{Role: role, HostID: "b", Leader: leader,
-			Configuration: replicas.Configuration{Voters: []replicas.MemberName{replicas.NameOf("b", 0)}}}
-	}
-	follows, rejoins := group(replicas.RoleFollower, "a"), group(replicas.RoleRejoining, "a")
-	leads, waits := group(replicas.RoleLeader, "b"), group(replicas.RoleFollower, "")
-	for _, c := range []struct {
-		accepted bool
-		groups   []replicas.Status
-		behind   int
-		lost     int
-		healthy  bool
-		whole    bool
-		detail   string
-	}{
-		{false, nil, 0, 0, false, false, "waits to be accepted by the metadata service"},
-		{true, nil, 0, 0, true, true, "registered; holds no slot"},
-		{true, []replicas.Status{follows}, 1, 0, false, false, "catches up with 1 of 1 slot"},
-		{true, []replicas.Status{rejoins}, 0, 0, false, false, "rejoins 1 of 1 slot, 0 without a leader"},
-		{true, []replicas.Status{follows, leads}, 0, 0, true, true, "leads 1 of 2 slots, 0 without a leader"},
-		{true, []replicas.Status{waits}, 1, 0, false, false, "leads 0 of 1 slot, 1 without a leader"},
-		{true, []replicas.Status{waits}, 0, 0, false, true, "leads 0 of 1 slot, 1 without a leader"},
-		{true, nil, 0, 8, false, false, "lacks 8 of the replicas that it had before it lost its data"},
-		{true, []replicas.Status{follows}, 0, 5, false, false,
-			"lacks 5 of the replicas that it had before it lost its data"},
-	} {
-		healthy, whole, detail := judgeBackend(c.accepted, c.groups, c.behind, c.lost)
-		require.Equal(t, []any{c.healthy, c.whole, c.detail}, []any{healthy, whole, detail})
-	}
-}
-
-// If one slot had no leader, and all its hosts were not ready for that, no client would reach the other slots.
-func TestAHostStaysReadyWithoutALeader(t *testing.T) {
-	p := &role{}
-	healthy, whole := false, true
-	health := p.judged(func() (bool, bool, string) { return healthy, whole, "" })
-	ready := func() bool {
-		able, _ := p.ready(t.Context())
-		return able
-	}
-	require.False(t, ready(), "it has just started")
-	healthy = true
-	require.True(t, ready())
-	healthy = false
-	require.True(t, ready())
-	able, _ := health(t.Context())
-	require.False(t, able, "operators must see it")
-	whole = false
-	require.False(t, ready())
 }
 
 func TestDevShowsItsHealthAndMetrics(t *testing.T) {
 	command, profiles := devOf(t), freeAddress(t)
 	s := start(t, command.Listen, func(ctx context.Context, g *cli.Global) error {
 		g.Pprof = profiles
-		return command.run(ctx, g)
+		return command.RunUntil(ctx, g)
 	})
 	for path, want := range map[string]int{"/debug/pprof/": http.StatusOK, "/metrics": http.StatusNotFound} {
 		status, text := get(t, profiles, path)

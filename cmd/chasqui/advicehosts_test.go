@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/node/health"
 	"chasqui/node/localcluster"
 	"chasqui/node/nodetest"
@@ -284,7 +285,7 @@ func cellIncomplete(d *drill) {
 	d.found(3, "")
 	d.startCell(d.run("cell add "+secondCell), 1)
 	d.appears()
-	d.startCell(d.follow("cell add", secondCell), founders)
+	d.startCell(d.follow("cell add", secondCell), hosts.Founders)
 	d.ends()
 }
 
@@ -292,10 +293,10 @@ func cellIncomplete(d *drill) {
 func cellsFull(d *drill) {
 	d.found(3, "--max-memory 1")
 	d.run("queue create q -a ChasquiReplication=leaderless")
-	d.startCell(d.run("cell add "+secondCell), founders)
+	d.startCell(d.run("cell add "+secondCell), hosts.Founders)
 	d.awaitCommand("cell evacuate cell-2")
 	d.fill()
-	d.startCell(d.follow("cell add", "cell-3 127.0.0.7 127.0.0.8 127.0.0.9 -o json"), founders)
+	d.startCell(d.follow("cell add", "cell-3 127.0.0.7 127.0.0.8 127.0.0.9 -o json"), hosts.Founders)
 	d.ends()
 }
 

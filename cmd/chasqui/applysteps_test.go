@@ -63,7 +63,7 @@ func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--auth=on")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
@@ -193,7 +193,7 @@ func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
 
 func TestASecondApplyChangesNothing(t *testing.T) {
 	dev := devOf(t, "--slots=1", "--push-allow=127.0.0.1/32")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
@@ -225,7 +225,7 @@ topics:
 
 func TestTheWebhookOfATopicIsDeclared(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
 	apply := func(secret string) string {
@@ -261,9 +261,9 @@ queues:
 topics:
   t: {subscriptions: [q]}`
 	dev := devOf(t, "--slots=1", "--queues="+writeConfig(t, fmt.Sprintf(file, 1))) // without --auth, any policy is stored
-	start(t, dev.Listen, dev.run).stop()
+	start(t, dev.Listen, dev.RunUntil).stop()
 	dev = devOf(t, "--slots=1", "--auth=on", "--data="+dev.Data, "--queues="+writeConfig(t, fmt.Sprintf(file, 2)))
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	system.stop()
 	require.Contains(t, system.stdout.String(), "queues: 1 changed\ntopics: nothing to change")
 	require.Contains(t, system.stderr.String(), "notice: queue q keeps its policy")

@@ -27,7 +27,7 @@ func TestAProtectedSystem(t *testing.T) {
 	}
 	dev := devOf(t, "--slots=1", "--auth=on")
 	data, address := dev.Data, dev.Listen
-	s := start(t, address, dev.run)
+	s := start(t, address, dev.RunUntil)
 	run := func(command string) string {
 		t.Helper()
 		return runCommand(t, command+" --data "+data)
@@ -123,14 +123,14 @@ func TestAKeyringIsRotated(t *testing.T) {
 	before, err := os.ReadFile(file)
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.Empty(t, before)
-	s := start(t, dev.Listen, dev.run)
+	s := start(t, dev.Listen, dev.RunUntil)
 	before, err = os.ReadFile(file)
 	require.NoError(t, err)
 	s.create()
 	s.send("first")
 	restart := func() {
 		s.stop()
-		s = start(t, dev.Listen, dev.run)
+		s = start(t, dev.Listen, dev.RunUntil)
 	}
 	runCommand(t, "keyring add "+file)
 	require.ErrorContains(t, refused(t, "keyring", "rotate", file, "--data", dev.Data), "restart it first")
@@ -162,7 +162,7 @@ func TestAKeyringIsRotated(t *testing.T) {
 func TestALostKeyring(t *testing.T) {
 	dev := devOf(t, "--slots=1")
 	file := filepath.Join(dev.Data, keyringFile)
-	s := start(t, dev.Listen, dev.run)
+	s := start(t, dev.Listen, dev.RunUntil)
 	s.create()
 	s.send("lost")
 	s.stop()
@@ -170,7 +170,7 @@ func TestALostKeyring(t *testing.T) {
 	err := refused(t, "dev", "--data="+dev.Data, "--listen="+dev.Listen, "--admin=127.0.0.1:0", "--slots=1")
 	require.ErrorContains(t, err, "keyring renew")
 	runCommand(t, "keyring create "+file)
-	s = start(t, dev.Listen, dev.run)
+	s = start(t, dev.Listen, dev.RunUntil)
 	require.Contains(t, runCommand(t, "keyring renew "+file+" --accept-loss --data "+dev.Data),
 		"accounts with a new data key: 1")
 	s.send("new")

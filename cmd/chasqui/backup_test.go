@@ -24,7 +24,7 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 		return
 	}
 	first := devOf(t, "--push-allow=127.0.0.1/32")
-	s := start(t, first.Listen, first.run)
+	s := start(t, first.Listen, first.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+first.Listen)
 	for _, command := range []string{
 		"queue create dead", "queue create orders --dlq dead --max-receives 1 -a ChasquiPartitions=3",
@@ -58,7 +58,7 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 	t.Setenv(programVariable, "1")
 	second := upOf(t, "--slots=3")
 	require.NoError(t, os.WriteFile(filepath.Join(second.Data, keyringFile), keyring, 0o600))
-	s = start(t, second.Listen, second.run)
+	s = start(t, second.Listen, second.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+second.Listen)
 	restored := runCommand(t, "restore "+folder+" --early --data "+second.Data)
 	require.Contains(t, restored, " messages in 11 queues")
@@ -92,7 +92,7 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 
 func TestADamagedBackupIsRefused(t *testing.T) {
 	command := devOf(t)
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	folder := filepath.Join(t.TempDir(), "monday")
 	require.Contains(t, runCommand(t, "backup "+folder+" --data "+command.Data), "0 messages of 0 queues")
 	text, err := os.ReadFile(filepath.Join(folder, "manifest.json"))
@@ -108,7 +108,7 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 
 func TestABackupIsCheckedWithoutACluster(t *testing.T) {
 	command := devOf(t, "--push-allow=127.0.0.1/32")
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	server := "http://" + freeAddress(t)
 	for _, line := range []string{
@@ -185,7 +185,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	}
 	sharded := devOf(t)
 	sharded.Shards = 2
-	s := start(t, sharded.Listen, sharded.run)
+	s := start(t, sharded.Listen, sharded.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+sharded.Listen)
 	for _, queue := range queues {
 		create := "queue create " + queue + " -a ChasquiPartitions=4"
@@ -204,7 +204,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	t.Setenv(programVariable, "1")
 	cells := upOf(t, "--slots=2", "--cells=2")
 	require.NoError(t, os.WriteFile(filepath.Join(cells.Data, keyringFile), keyring, 0o600))
-	s = start(t, cells.Listen, cells.run)
+	s = start(t, cells.Listen, cells.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+cells.Listen)
 	require.Contains(t, runCommand(t, "restore "+first+" --early --data "+cells.Data), "restored 32 messages in 4 queues")
 	for _, queue := range queues {
@@ -217,7 +217,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	again := devOf(t)
 	again.Shards = 3
 	require.NoError(t, os.WriteFile(filepath.Join(again.Data, keyringFile), keyring, 0o600))
-	s = start(t, again.Listen, again.run)
+	s = start(t, again.Listen, again.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+again.Listen)
 	restored := runCommand(t, "restore "+second+" --early --data "+again.Data)
 	require.Contains(t, restored, "/log: an installation with shards (--shards) has no logs")
@@ -230,7 +230,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 
 func TestARestoreFindsSettingsOfALaterLevel(t *testing.T) {
 	first, folder := devOf(t, "--slots=1"), t.TempDir()
-	s := start(t, first.Listen, first.run)
+	s := start(t, first.Listen, first.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+first.Listen)
 	t.Setenv("CHASQUI_DATA", first.Data)
 	mustRun(t, `queue create q -a Policy={"Statement":[{"Effect":"Deny","Action":"sqs:PurgeQueue","Resource":"*",`+
@@ -243,7 +243,7 @@ func TestARestoreFindsSettingsOfALaterLevel(t *testing.T) {
 
 	second := devOf(t, "--slots=1", "--hold-level", "--found-level=9")
 	require.NoError(t, os.WriteFile(filepath.Join(second.Data, keyringFile), keyring, 0o600))
-	defer start(t, second.Listen, second.run).stop()
+	defer start(t, second.Listen, second.RunUntil).stop()
 	t.Setenv("CHASQUI_DATA", second.Data)
 	require.Contains(t, runCommand(t, "restore --early "+folder+"/wildcard"), "a filter of topic 000000000000/files")
 	require.Contains(t, mustRun(t, "restore --early "+folder+"/path"), "000000000000/q names a principal with a path")
@@ -251,7 +251,7 @@ func TestARestoreFindsSettingsOfALaterLevel(t *testing.T) {
 
 func TestThePlaceOfABackupMayBeALink(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	latest := filepath.Join(t.TempDir(), "latest")
 	require.NoError(t, os.Symlink(t.TempDir(), latest))
 	mustRun(t, "backup "+latest+" --data "+dev.Data, "restore "+latest+" --check")

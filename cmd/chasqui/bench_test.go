@@ -16,7 +16,7 @@ import (
 
 func TestBenchKeepsARate(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	var lines []struct {
 		Name      string

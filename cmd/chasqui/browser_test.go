@@ -30,8 +30,8 @@ func TestTheConsoleOpensInABrowser(t *testing.T) {
 		t.Run("auth "+auth, func(t *testing.T) {
 			v := &visitor{T: t, tab: tab, downloads: t.TempDir()}
 			dev := devOf(t, "--slots=1", "--auth="+auth, "--admin="+freeAddress(t))
-			dev.exam = exam.Only(nil, nil) // without surprises: it only adds the page of its report
-			defer start(t, dev.Listen, dev.run).stop()
+			dev.Exam = exam.Only(nil, nil) // without surprises: it only adds the page of its report
+			defer start(t, dev.Listen, dev.RunUntil).stop()
 			const receive = "msg receive orders --visibility 0s --wait 0s"
 			mustRun(t, "queue create orders --dlq dead --max-receives 1", "msg send orders poison", receive, receive,
 				"topic create news", "topic subscribe news orders --dead-letter dead")
@@ -65,7 +65,7 @@ func TestTheConsoleWorksAfterTheTutorial(t *testing.T) {
 		t.Run("auth "+auth, func(t *testing.T) {
 			v := &visitor{T: t, tab: nodetest.Browser(t), downloads: t.TempDir()}
 			dev := devOf(t, "--auth="+auth, "--admin="+freeAddress(t))
-			defer start(t, dev.Listen, dev.run).stop()
+			defer start(t, dev.Listen, dev.RunUntil).stop()
 			followTutorial(t)
 			v.leaveDeadLetters()
 			v.enter(strings.TrimSpace(mustRun(t, "console")))

@@ -16,7 +16,7 @@ func TestATopicWaitsForAQueueAtItsCap(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=2")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
 	const set = "account set 000000000000 "

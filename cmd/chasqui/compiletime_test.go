@@ -30,10 +30,12 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 		}
 		return names
 	}
-	assert.ElementsMatch(t,
-		[]string{"backend/queue", "backend/leaderless", "backend/slot", "backend/server", "cmd/chasqui/export"},
+	ownersOfQueues := []string{
+		"backend/queue", "backend/leaderless", "backend/slot", "backend/server", "cmd/chasqui/export", "cmd/chasqui/daemon",
+	}
+	assert.ElementsMatch(t, ownersOfQueues,
 		with("/sorted.(*Set[go.shape."), "only the owners of a queue.State may compile its sets: see backend/queue/doc.go")
-	assert.ElementsMatch(t, []string{"metadata/catalog", "metadata/server", "cmd/chasqui/export"},
+	assert.ElementsMatch(t, []string{"metadata/catalog", "metadata/server", "cmd/chasqui/export", "cmd/chasqui/daemon"},
 		with("btree.(*BTreeG[*"+modulePrefix(t)+"metadata/catalog."), "only the owners of a Catalog may compile its trees")
 
 	sorting := with("slices.pdqsort")

@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/daemon"
 )
 
 // configCommand are the commands about settings.
@@ -108,7 +109,7 @@ func (c *configFile) tryCommands(app *kong.Application, path string) (found []er
 			continue
 		}
 		for _, file := range issuerKeyFiles(parsed) {
-			if err := checkIssuerKeys(c.global, file); errors.Is(err, fs.ErrNotExist) { // it may be for another machine
+			if err := daemon.CheckIssuerKeys(c.global, file); errors.Is(err, fs.ErrNotExist) { // it may be for another machine
 				missing = append(missing, fmt.Sprintf("chasqui %s also needs the file %s", command.Name, file))
 			} else if err != nil {
 				found = append(found, fmt.Errorf("%s: --issuer-keys %s: %w", command.Name, file, err))
@@ -162,7 +163,7 @@ func misspeltVariables(app *kong.Node) (found []error) {
 	}
 	for _, variable := range os.Environ() {
 		variable, _, _ = strings.Cut(variable, "=")
-		name, ours := strings.CutPrefix(variable, variablePrefix)
+		name, ours := strings.CutPrefix(variable, cli.VariablePrefix)
 		name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
 		if !ours || slices.Contains(names, name) {
 			continue

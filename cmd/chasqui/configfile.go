@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/daemon"
 )
 
 // configBytesMax bounds a configuration file.
@@ -149,7 +150,7 @@ func (c *configFile) open(ctx *kong.Context) error {
 	if err == nil {
 		return nil
 	}
-	if other := notOfFlags(c.global, path); other != nil {
+	if other := daemon.RejectEmulatorConfig(c.global, path); other != nil {
 		return fmt.Errorf("--config: %w", other)
 	}
 	return err

@@ -9,47 +9,22 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/export"
-	"chasqui/frontend/encryption"
-	"chasqui/frontend/services/console"
-	"chasqui/frontend/services/exam"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 )
 
-// addToConsole gives the web console the report of an exam and the playground, if there are any.
-func (c *frontendCommand) addToConsole(config *console.Config, sources *console.Sources) {
-	if c.exam != nil {
-		sources.Exam = func() string { return exam.Text(c.exam.Report()) }
-	}
-	if executable, err := os.Executable(); err == nil {
-		folder := filepath.Join(filepath.Dir(executable), "playground") // "make playground" makes it
-		if _, err := os.Stat(filepath.Join(folder, "index.html")); err == nil {
-			config.Playground = os.DirFS(folder)
-		}
-	}
-}
-
-// consoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
-func consoleLink(host node.Host, admin string, keyring *encryption.Keyring, protected, readOnly bool) string {
-	if admin == "" || !protected && cli.IsLoopback(admin) {
-		return consoleURL(admin)
-	}
-	return console.Link(keyring.Derive(consoleSecret)[0], "http://"+admin, cli.Operator(), readOnly,
-		host.Clock.Now())
-}
-
 // consoleCommands are the commands that a simulated machine lacks, but for export.
 type consoleCommands struct {
-	Console consoleCommand `cmd:"" help:"Print a link to the web console that logs you in."`
-	Export  export.Command `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
-	Exam    examCommand    `cmd:"" help:"Test consumers against duplicates and other rare behaviour of SQS."`
+	Console consoleCommand     `cmd:"" help:"Print a link to the web console that logs you in."`
+	Export  export.Command     `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
+	Exam    daemon.ExamCommand `cmd:"" help:"Test consumers against duplicates and other rare behaviour of SQS."`
 }
 
 type consoleCommand struct {
@@ -83,7 +58,7 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 			"address of a frontend that was")
 	}
 	file, admin := cmp.Or(c.Keyring, filepath.Join(system.Data, keyringFile)),
-		cmp.Or(string(c.Admin), system.Admin, adminAddress)
+		cmp.Or(string(c.Admin), system.Admin, daemon.DefaultAdminAddress)
 	keyring, err := accounts.LoadKeyring(g, file)
 	if errors.Is(err, fs.ErrNotExist) && c.Keyring == "" {
 		return fmt.Errorf("no system was started on this machine that has a keyring: name one with --keyring: %w", err)
@@ -99,7 +74,7 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 	if c.Admin == "" && system.Data != "" {
 		admin = answering(g, host, system.Data, admin)
 	}
-	_, err = fmt.Fprintln(g.Stdout, consoleLink(host, admin, keyring, true, c.ReadOnly))
+	_, err = fmt.Fprintln(g.Stdout, daemon.ConsoleLink(host, admin, keyring, true, c.ReadOnly))
 	return err
 }
 
@@ -110,7 +85,7 @@ const answerTime = time.Second
 func consolesIn(g *cli.Global, data string) (addresses []string) {
 	if disk, err := cli.ReadFolder(g, data); err == nil {
 		if file, err := localcluster.Load(disk); err == nil { // a system of another kind has one frontend
-			for _, p := range append(file.Of(localcluster.Frontend), file.Of(everyRole)...) {
+			for _, p := range append(file.Of(localcluster.Frontend), file.Of(localcluster.AllRoles)...) {
 				addresses = append(addresses, p.Admin)
 			}
 		}

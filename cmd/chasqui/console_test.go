@@ -35,7 +35,7 @@ func TestConsole(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
@@ -85,7 +85,7 @@ func TestARestoredQueueAfterARestart(t *testing.T) {
 	dev := devOf(t, "--slots=1", "--no-delete-queue", "--create-queues")
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
-	first := start(t, dev.Listen, dev.run)
+	first := start(t, dev.Listen, dev.RunUntil)
 	require.Contains(t, runCommand(t, "msg send http://"+dev.Listen+"/000000000000/made a b"), "MESSAGE ID",
 		"the send creates")
 	require.Contains(t, runCommand(t, "queue delete made"), "DeleteQueue is switched off here")
@@ -95,7 +95,7 @@ func TestARestoredQueueAfterARestart(t *testing.T) {
 		"a late send does not make it again")
 	first.stop()
 
-	second := start(t, dev.Listen, dev.run)
+	second := start(t, dev.Listen, dev.RunUntil)
 	require.Contains(t, runCommand(t, "queue ls --deleted"), "made")
 	require.Equal(t, "restored made, id 1\n", runCommand(t, "queue restore made"))
 	require.Regexp(t, `(?s)  a\n.*  b\n$`, runCommand(t, "msg receive made -n 10"))
@@ -106,7 +106,7 @@ func TestARestoredQueueAfterARestart(t *testing.T) {
 func TestDevAnswersAsItIsTold(t *testing.T) {
 	dev := devOf(t, "--slots=1", "--account=111122223333", "--region=eu-west-1", "--cooldown=0s",
 		"--public-url=https://sqs.example.org")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	for range 2 {
@@ -123,7 +123,7 @@ func TestDevGoesOnWithAnOldCopy(t *testing.T) {
 	folder, old := filepath.Join(dev.Data, "backend-1"), t.TempDir()
 	use := func(queue string) {
 		t.Helper()
-		system := start(t, dev.Listen, dev.run)
+		system := start(t, dev.Listen, dev.RunUntil)
 		defer system.stop()
 		t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 		require.Contains(t, runCommand(t, "queue create "+queue), queue)
@@ -136,7 +136,7 @@ func TestDevGoesOnWithAnOldCopy(t *testing.T) {
 	require.NoError(t, os.RemoveAll(folder))
 	require.NoError(t, os.CopyFS(folder, os.DirFS(old)))
 
-	err := dev.run(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard})
+	err := dev.RunUntil(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard})
 	require.ErrorIs(t, err, node.ErrDamaged)
 	accept := regexp.MustCompile(`--accept-loss ([0-9a-f]{16})`).FindStringSubmatch(err.Error())
 	require.NotNil(t, accept, err)
@@ -233,7 +233,7 @@ func (m *mask) words(command string) string {
 
 func TestADelayThatTheQueueDoesNotPermitIsMisuse(t *testing.T) {
 	command := devOf(t)
-	defer start(t, command.Listen, command.run).stop()
+	defer start(t, command.Listen, command.RunUntil).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	require.NotContains(t, runCommand(t, "queue create orders"), "error")
 	err := run(strings.Fields("msg send orders later --delay 1h"), io.Discard, io.Discard, nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/daemon"
 )
 
 // TestWhatCommandsUse: the order is command line, a context named there, variables, the current context. A context's
@@ -85,8 +86,8 @@ func TestDataNamesTheCluster(t *testing.T) {
 		return
 	}
 	meant, current := devOf(t, "--slots=1", "--auth=on"), devOf(t, "--slots=1")
-	for _, dev := range []*devCommand{meant, current} {
-		system := start(t, dev.Listen, dev.run)
+	for _, dev := range []*daemon.DevCommand{meant, current} {
+		system := start(t, dev.Listen, dev.RunUntil)
 		defer system.stop()
 		require.Contains(t, runCommand(t, "queue create orders"), dev.Listen)
 	}

@@ -122,7 +122,7 @@ func TestUpShowsWhyAHostIsNotStartedAgain(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	screen := &nodetest.Output{}
-	err = command.run(ctx, &cli.Global{Stdout: io.Discard, Stderr: screen})
+	err = command.RunUntil(ctx, &cli.Global{Stdout: io.Discard, Stderr: screen})
 	require.ErrorIs(t, err, exitCode(cli.ExitDamaged), "no backend host is left")
 	require.Contains(t, screen.String(), "--rejoin\n", "the command that helps")
 	require.Contains(t, screen.String(), "backend-1 is not started again, because that does not help:\n"+

@@ -29,6 +29,7 @@ import (
 
 	"chasqui/chaos/sdk"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/cmd/chasqui/status"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -277,7 +278,7 @@ func (d *drill) found(machines int, flags string) (join string) {
 	for i := range machines {
 		d.machine(fmt.Sprint("127.0.0.", i+1), join+" "+flags)
 	}
-	if machines == founders {
+	if machines == hosts.Founders {
 		d.startClient()
 	}
 	return join

@@ -20,7 +20,7 @@ import (
 // Compose files wait for these answers before they start what uses the queues.
 func TestDevAnswersForLocalStackAndElasticMQ(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	for _, path := range []string{"/_localstack/health", "/health"} {
 		status, text := get(t, dev.Listen, path)
@@ -74,6 +74,6 @@ func TestDevIsHealthyWhenItsQueuesExist(t *testing.T) {
 		list, _ := ask("/?Action=ListQueues")
 		found <- strings.Count(list, "<QueueUrl>")
 	}()
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	require.Equal(t, declared, <-found)
 }

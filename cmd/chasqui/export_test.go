@@ -44,7 +44,7 @@ func hashes(t *testing.T, dir string) map[string]string {
 func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 	command := devOf(t)
 	command.Shards = 2
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	for _, name := range []string{"orders", "invoices", "refunds"} { // in both shards
 		require.NotContains(t, runCommand(t, "queue create "+name), "error")
@@ -76,7 +76,7 @@ func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 
 	older := filepath.Join(t.TempDir(), "older")
 	require.NoError(t, os.CopyFS(older, os.DirFS(backend)))
-	s = start(t, command.Listen, command.run)
+	s = start(t, command.Listen, command.RunUntil)
 	require.Contains(t, runCommand(t, "msg send orders --lines << i j"), "sent 2")
 	s.stop()
 
@@ -123,7 +123,7 @@ func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 // leader are there too.
 func TestLogsAndQueuesWithoutALeaderAreExported(t *testing.T) {
 	command := devOf(t)
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	for _, line := range []string{
 		"queue create sales -a ChasquiRetention=log", "queue create billing -a ChasquiLog=sales -a ChasquiStart=earliest",
@@ -155,7 +155,7 @@ func TestLogsAndQueuesWithoutALeaderAreExported(t *testing.T) {
 	}
 
 	again := devOf(t)
-	s = start(t, again.Listen, again.run)
+	s = start(t, again.Listen, again.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+again.Listen)
 	require.NotContains(t, runCommand(t, "queue apply -f "+filepath.Join(to, "000000000000", "queues.yaml")), "error")
 	require.Contains(t, runCommand(t, "topic show news -o json"), ":sensors", "topics are declared too")

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"io"
 	"math/big"
 	"os"
 	"path/filepath"
@@ -56,11 +57,11 @@ func TestFilesThatWereSavedOnWindows(t *testing.T) {
 	require.NoError(t, err)
 
 	chain, _ := nodetest.Certificate(t, time.Now(), time.Now().Add(time.Hour))
-	require.NoError(t, addCertificates(g, x509.NewCertPool(), savedOnWindows(t, string(chain))))
-	issuers := issuerFlags{IssuerKeys: map[string]string{"https://a": savedOnWindows(t, `{"keys": []}`)}}
-	_, err = issuers.open(g, nodetest.RealHost(t))
-	require.ErrorContains(t, err, "has no public key")
-	for file, says := range map[string]string{issuers.IssuerKeys["https://a"]: "has no public key",
+	noKeys := savedOnWindows(t, `{"keys": []}`)
+	dev := devOf(t, "--auth=on", "--issuer-ca="+savedOnWindows(t, string(chain)), "--issuer-keys=https://a="+noKeys)
+	err = dev.RunUntil(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard})
+	require.ErrorContains(t, err, "has no public key", "and the certificate, which is read first, is accepted")
+	for file, says := range map[string]string{noKeys: "has no public key",
 		"/absent.json": "also needs the file /absent.json"} {
 		config := savedOnWindows(t, "dev:\n  auth: on\n  issuer-keys: {'https://a': '"+file+"'}")
 		require.Contains(t, runCommand(t, "config check "+config), says)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -15,10 +16,14 @@ import (
 	"chasqui/backend"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
+	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/repair"
 	"chasqui/cmd/chasqui/status"
 	"chasqui/metadata"
+	"chasqui/node/identity"
+	"chasqui/node/level"
 	"chasqui/node/rpc"
+	"chasqui/node/secure"
 )
 
 // commandLine is the command line. Each field with the tag cmd is a command, defined in the file or the package of its
@@ -27,22 +32,22 @@ type commandLine struct {
 	cli.Global
 	HelpAll helpAll `help:"Show advanced flags and commands."`
 
-	Dev      devCommand      `cmd:"" server:"" help:"Run a whole system in one process, for development."`
-	Up       upCommand       `cmd:"" server:"" help:"Run a cluster of separate processes on this machine."`
-	Serve    serveCommand    `cmd:"" server:"" help:"Run one of the machines of a cluster, with all roles in one process."`
-	Status   status.Command  `cmd:"" help:"Show the health of a cluster, with its hosts and slots."`
-	Balancer balancerCommand `cmd:"" server:"" help:"Run a balancer: a TCP proxy that holds the virtual IP."`
-	Frontend frontendCommand `cmd:"" server:"" help:"Run a frontend: the HTTP server that speaks the SQS API."`
-	TLS      tlsCommand      `cmd:"" name:"tls" server:"" help:"Run a proxy that terminates TLS in front of a frontend."`
-	Metadata metadataCommand `cmd:"" server:"" help:"Run a metadata host: a replica of the catalog of queues."`
-	Manager  managerCommand  `cmd:"" server:"" help:"Run a manager of an additional cell: it assigns slots to the cell's backend hosts."`
-	Backend  backendCommand  `cmd:"" server:"" help:"Run a backend host: replicas of slots, which store the messages."`
-	Host     hostCommand     `cmd:"" help:"Manage the hosts of a cluster and their keys."`
-	Repair   repair.Command  `cmd:"" help:"Disaster recovery: make a new data folder for a host whose journal is damaged."`
-	Keyring  keyringCommand  `cmd:"" help:"Manage the keyring of a cluster's frontends."`
-	Settings configCommand   `cmd:"" name:"config" help:"Check configuration files and variables."`
-	Man      manCommand      `cmd:"" help:"Print the manual page."`
-	Version  versionCommand  `cmd:"" help:"Print the version."`
+	Dev      daemon.DevCommand      `cmd:"" server:"" help:"Run a whole system in one process, for development."`
+	Up       daemon.UpCommand       `cmd:"" server:"" help:"Run a cluster of separate processes on this machine."`
+	Serve    daemon.ServeCommand    `cmd:"" server:"" help:"Run one of the machines of a cluster, with all roles in one process."`
+	Status   status.Command         `cmd:"" help:"Show the health of a cluster, with its hosts and slots."`
+	Balancer daemon.BalancerCommand `cmd:"" server:"" help:"Run a balancer: a TCP proxy that holds the virtual IP."`
+	Frontend daemon.FrontendCommand `cmd:"" server:"" help:"Run a frontend: the HTTP server that speaks the SQS API."`
+	TLS      daemon.TLSCommand      `cmd:"" name:"tls" server:"" help:"Run a proxy that terminates TLS in front of a frontend."`
+	Metadata daemon.MetadataCommand `cmd:"" server:"" help:"Run a metadata host: a replica of the catalog of queues."`
+	Manager  daemon.ManagerCommand  `cmd:"" server:"" help:"Run a manager of an additional cell: it assigns slots to the cell's backend hosts."`
+	Backend  daemon.BackendCommand  `cmd:"" server:"" help:"Run a backend host: replicas of slots, which store the messages."`
+	Host     hostCommand            `cmd:"" help:"Manage the hosts of a cluster and their keys."`
+	Repair   repair.Command         `cmd:"" help:"Disaster recovery: make a new data folder for a host whose journal is damaged."`
+	Keyring  keyringCommand         `cmd:"" help:"Manage the keyring of a cluster's frontends."`
+	Settings configCommand          `cmd:"" name:"config" help:"Check configuration files and variables."`
+	Man      manCommand             `cmd:"" help:"Print the manual page."`
+	Version  versionCommand         `cmd:"" help:"Print the version."`
 
 	Check status.CheckCommand `cmd:"" help:"Check whether a cluster is ready for production."`
 
@@ -112,10 +117,10 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 		line.Restarter = restarter
 	}
 	err = ctx.Run(&line.Global)
-	if errors.Is(err, errStoppedWaiting) {
+	if errors.Is(err, daemon.ErrStoppedWaiting) {
 		return nil
 	}
-	if errors.Is(err, errAddressChanged) {
+	if errors.Is(err, daemon.ErrAddressChanged) {
 		return errors.Join(err, line.Restarter.Restart())
 	}
 	line.Restarter.IfDiskFull(err)
@@ -123,6 +128,27 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 		return unfit(err) // whose exit code says whether it may be started again
 	}
 	return withCode(err)
+}
+
+// waitsForRoom reports whether a server has replicas, and can start again without repeating the tests of a user.
+func waitsForRoom(command string, line *commandLine) bool {
+	return slices.Contains([]string{"serve", "backend", "metadata", "manager"}, command) ||
+		command == "dev" && len(line.Dev.Tests) == 0
+}
+
+// unfit gives the error of a server the code for wrong settings if it says that the data folder is not for this host,
+// or not for this program, or that an address cannot be one.
+func unfit(err error) error {
+	var foreign *identity.ForeignError
+	var unsupported level.Unsupported
+	var address *net.AddrError
+	is := func(reason error) bool { return errors.Is(err, reason) }
+	if errors.As(err, &foreign) || errors.As(err, &unsupported) || errors.As(err, &address) || slices.ContainsFunc([]error{
+		identity.ErrNoIdentity, identity.ErrName, metadata.ErrRefused, secure.ErrNoToken, secure.ErrDataLost,
+	}, is) {
+		return cli.Misconfigured("%w", err)
+	}
+	return err
 }
 
 // misused gives a mistake in a command line or a variable the exit code for servers, if the command runs one.
@@ -156,7 +182,7 @@ func newParser(line *commandLine, exit func(int), more ...kong.Option) (*kong.Ko
 	options := []kong.Option{
 		kong.Name("chasqui"),
 		kong.Description(description),
-		longHelp(),
+		daemon.HelpVariables(),
 		kong.UsageOnError(),
 		kong.Help(printHelp),
 		kong.ConfigureHelp(helpOptions),
@@ -182,19 +208,4 @@ func newParser(line *commandLine, exit func(int), more ...kong.Option) (*kong.Ko
 	}
 	readVariables(parser.Model.Node)
 	return parser, nil
-}
-
-// longHelp returns help texts that are too long for the tags of their flags, which cannot be split into lines.
-func longHelp() kong.Vars {
-	const paths = "/livez, /readyz, /servingz, /metrics and /debug/pprof/"
-	return kong.Vars{
-		"adminPaths": paths,
-		"firstAdmin": "Address of " + paths + " of the first frontend; chasqui status shows the others.",
-		"admin": "Address of /livez, /readyz, /servingz, /metrics, /metrics/queues and, for this machine only, " +
-			"/debug/pprof/; off if empty. Keep it in your own network.",
-		"maxMemory": "Memory for messages, such as 4GiB; a bare number is of MiB, and 0 is no limit. " +
-			"Long backlogs go to the disk when half is used, and the largest " +
-			"queues refuse sends near the limit. Default: half of the machine's or container's memory beyond" +
-			" 768 MiB, 8192 at most.",
-	}
 }

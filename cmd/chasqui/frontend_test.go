@@ -24,7 +24,7 @@ func TestAFrontendDrainsBeforeItsPushesHaveEnded(t *testing.T) {
 	}))
 	t.Cleanup(target.Close)
 	command := devOf(t, "--slots=1", "--push-allow=127.0.0.1/32")
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	_, err := s.sqs.CreateQueue(s.context(), &sqs.CreateQueueInput{
 		QueueName: aws.String("hello"), Attributes: map[string]string{"ChasquiPushUrl": target.URL},
 	})

@@ -18,7 +18,7 @@ func TestDevGetsMoreSlots(t *testing.T) {
 	command := devOf(t)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	t.Setenv("CHASQUI_DATA", command.Data)
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	s.create()
 	s.send("before")
 	require.Contains(t, runCommand(t, "cell grow cell-1 --slots 5"), "cell-1 has 5 slots")
@@ -27,7 +27,7 @@ func TestDevGetsMoreSlots(t *testing.T) {
 	require.Contains(t, runCommand(t, "cell ls"), "0 to 4")
 	s.stop()
 
-	s = start(t, command.Listen, command.run)
+	s = start(t, command.Listen, command.RunUntil)
 	require.Equal(t, []string{"before"}, s.receive(1))
 	require.Equal(t, 12+1, strings.Count(runCommand(t, "msg receive wide -n 20 --wait 1s"), "\n"), "and a header")
 	require.Contains(t, runCommand(t, "cell grow cell-1 --slots 4"), "never gets fewer")
@@ -43,7 +43,7 @@ func TestCellsGetMoreSlotsWhileHostsDie(t *testing.T) {
 	command := upOf(t, "--slots=2", "--cells=2")
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	t.Setenv("CHASQUI_DATA", command.Data)
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	s.create()
 	for _, cell := range []string{"cell-1", "cell-2"} {
 		require.Contains(t, runCommand(t, "cell grow "+cell+" --slots 4 --wait 1ms"), "does not have all 4 slots yet")
@@ -69,7 +69,7 @@ func TestCellsGetMoreSlotsWhileHostsDie(t *testing.T) {
 	require.Contains(t, runCommand(t, "backup "+filepath.Join(t.TempDir(), "monday")), "30 messages of 8 queues")
 	s.stop()
 
-	s = start(t, command.Listen, command.run)
+	s = start(t, command.Listen, command.RunUntil)
 	require.ElementsMatch(t, []string{"cell-1", "cell-2"}, s.receive(2))
 	requireHealthy(t, command.Data)
 	s.stop()

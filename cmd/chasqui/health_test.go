@@ -51,7 +51,7 @@ func TestStatusTellsWhatIsWrong(t *testing.T) {
 	command := upOf(t, "--slots=1", "--metadata=1", "--balancers=1", "--frontends=1")
 	s := start(t, command.Listen, func(ctx context.Context, g *cli.Global) error {
 		g.Config = config
-		return command.run(ctx, g)
+		return command.RunUntil(ctx, g)
 	})
 	s.create()
 	requireHealthy(t, command.Data)

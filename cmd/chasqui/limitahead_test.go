@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/health"
-	"chasqui/node/level"
 )
 
 // The notice about a cap stands for limit-ahead, which needs a much larger backlog.
@@ -29,14 +28,4 @@ func TestANoticeOfTheNextLevelIsShownAndDoesNotHoldUpTheUpgrade(t *testing.T) {
 		})
 		require.Contains(d, d.run("status"), "91 % of its cap", "and it exits with 0")
 	})
-}
-
-func TestNoticesWaitForTheOldestManager(t *testing.T) {
-	supports := func(address string) (level.Range, bool) {
-		newest, known := map[string]int{"old": level.Newest - 1, "new": level.Newest}[address]
-		return level.Range{Newest: newest}, known
-	}
-	for addresses, want := range map[string]int{"new new": level.Newest, "new old": level.Newest - 1, "new away": 0} {
-		require.Equal(t, want, lowestLevel(supports, strings.Fields(addresses)), addresses)
-	}
 }

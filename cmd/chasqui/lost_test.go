@@ -107,7 +107,7 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 	t.Setenv("CHASQUI_RUN_MESSAGES", "10")
 	t.Setenv("CHASQUI_SNAPSHOT_ENTRIES", "10")
 	command := upOf(t, "--slots=1")
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	t.Setenv("CHASQUI_DATA", command.Data)
 	require.Contains(t, runCommand(t, "queue create orders"), "/orders")
@@ -142,7 +142,7 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 		one.flip(t, one.Size/3)
 	}
 
-	s = start(t, command.Listen, command.run)
+	s = start(t, command.Listen, command.RunUntil)
 	received := 0
 	require.Eventually(t, func() bool {
 		received += strings.Count(runCommand(t, "msg receive orders -n 100 --delete --wait 1s"), "order-")

@@ -2,16 +2,14 @@
 // balancer), a cluster in one process for development (dev), a cluster of real processes on one machine (up), and the
 // commands that look at one (status) or use one (queue, msg, dlq).
 //
-// This folder has flags and wiring. flags.go lists the commands, and each role has a file of its own that puts its
-// parts together, starts them in order and reports its health. process.go has what all roles share, and serve*.go
-// starts all of them on one host. Help, the manual page and configuration files are made from the flags, so they are
-// here too.
+// This directory has the command line: flags.go lists the commands, from which help, the manual page and
+// configuration files are made.
 //
-// The commands that use a service are in package commands, and what all commands need is in package cli. The other
-// packages have one job each: launcher (dev and up), testrun (the tests of users), examiner (exam), status, export,
-// repair, queuefile (files that declare queues), datadir (the layout of data folders), adminserver (the HTTP server
-// at --admin), directory (the frontends and virtual IPs of a balancer), rights (who may call which RPC method), and cpu
-// (the use of processors).
+// The commands that run a server are in package daemon, those that use a service are in package commands, and what all
+// commands need is in package cli. The other packages have one job each: lifecycle (the state in which serve starts),
+// launcher (dev and up), testrun (the tests of users), examiner (exam), status, export, repair, queuefile (files that
+// declare queues), datadir (the layout of data directories), adminserver (the HTTP server at --admin), directory (the
+// frontends and virtual IPs of a balancer), rights (who may call which RPC method), and cpu (the use of processors).
 //
 // Flags of the commands that run something can also be given as environment variables (CHASQUI_ and the flag's name in
 // capitals, with underscores) or in a YAML file named by --config; the flag wins over the variable, the variable over

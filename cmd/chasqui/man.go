@@ -23,7 +23,7 @@ Example:
 
 // Run prints the manual page in the format of man(7).
 func (*manCommand) Run(g *cli.Global, ctx *kong.Context) error {
-	version, _ := versionOf()
+	version, _ := cli.Version()
 	var page manualPage
 	page.add(".TH CHASQUI 1 \"\" %q\n.SH NAME\nchasqui \\- %s\n.SH SYNOPSIS\n.B chasqui\n.I command\n[flags]\n.SH "+
 		"DESCRIPTION\n", "chasqui "+version, "distributed message queue that speaks the Amazon SQS API")

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/daemon"
 )
 
 // movingQueues is a service whose queues have sources. It has what ChasquiConsumers says of each.
@@ -218,8 +219,8 @@ func TestQueuesMoveWhileTheyAreUsed(t *testing.T) {
 		return printed
 	}
 	old, here := devOf(t, "--slots=1", "--auth=on"), devOf(t, "--slots=1", "--auth=on", "--push-allow=127.0.0.1/32")
-	for name, dev := range map[string]*devCommand{"old": old, "new": here} {
-		defer start(t, dev.Listen, dev.run).stop()
+	for name, dev := range map[string]*daemon.DevCommand{"old": old, "new": here} {
+		defer start(t, dev.Listen, dev.RunUntil).stop()
 		does("context add " + name + " http://" + dev.Listen + " --key-file " + filepath.Join(dev.Data, "root-key"))
 	}
 	there, key := " --data="+old.Data, filepath.Join(folder, "fetch-key")

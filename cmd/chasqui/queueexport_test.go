@@ -29,7 +29,7 @@ func TestAnExportHasAllOfTheQueues(t *testing.T) {
 	require.NoError(t, err)
 	for _, account := range []string{"111122223333", "000000000000"} {
 		dev := devOf(t, "--slots=1", "--account="+account)
-		system := start(t, dev.Listen, dev.run)
+		system := start(t, dev.Listen, dev.RunUntil)
 		t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 		require.Contains(t, runCommand(t, "queue apply -f "+file), "queues: 9 created\n")
 		var exported, warnings bytes.Buffer

@@ -45,7 +45,7 @@ func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
@@ -102,7 +102,7 @@ func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
 
 func TestTheOnlyQueueGetsNoDeadLetterOfAnEndedSubscription(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
 	mustRun(t, "queue create billing --dlq dead", "msg send dead --lines <<"+strings.Repeat(" old", partition.PeekMax),

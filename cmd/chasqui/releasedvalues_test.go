@@ -74,7 +74,7 @@ func TestWhatWasReleasedIsStillThereWithItsValues(t *testing.T) {
 func valuesOf(t *testing.T) map[string]any {
 	t.Helper()
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	requireHealthy(t, dev.Data)
 	mask, values := newMask(dev.Listen, dev.Data), map[string]any{}

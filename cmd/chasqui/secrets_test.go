@@ -184,10 +184,10 @@ func TestEverySecretOutlivesChangesOfTheKeyring(t *testing.T) {
 		"--kms=alias/k="+outside.URL+"/v1/transit/keys/k", "--kms-token="+token)
 	k.url, k.data, k.address = outside.URL, dev.Data, dev.Listen
 	file := filepath.Join(dev.Data, keyringFile)
-	s := start(t, dev.Listen, dev.run)
+	s := start(t, dev.Listen, dev.RunUntil)
 	restart := func() {
 		s.stop()
-		s = start(t, dev.Listen, dev.run)
+		s = start(t, dev.Listen, dev.RunUntil)
 	}
 	allWork := func(after string) {
 		t.Helper()
@@ -232,7 +232,7 @@ func TestEverySecretOutlivesChangesOfTheKeyring(t *testing.T) {
 	s.stop()
 	require.NoError(t, os.Remove(file))
 	k.run("keyring create " + file)
-	s = start(t, dev.Listen, dev.run)
+	s = start(t, dev.Listen, dev.RunUntil)
 	require.Contains(t, runCommand(t, renew), "missing flags: --accept-loss")
 	said := k.run(renew + " --accept-loss")
 	require.Regexp(t, `(?s)schedule create.*queue purge`, said, "an old schedule would block a purged queue again")

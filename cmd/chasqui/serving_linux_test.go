@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
@@ -50,9 +51,9 @@ func TestAMachineThatCanServeNothingFailsOnlyServingz(t *testing.T) {
 
 func TestEachRoleOfDevPassesServingz(t *testing.T) {
 	command := devOf(t, "--admin="+freeAddress(t))
-	defer start(t, command.Listen, command.run).stop()
+	defer start(t, command.Listen, command.RunUntil).stop()
 	require.Eventually(t, func() bool {
 		status, text := get(t, command.Admin, "/servingz")
 		return status == http.StatusOK && strings.Count(text, "replicas have a leader") == 2
-	}, patience, readyPause)
+	}, patience, 250*time.Millisecond)
 }

@@ -22,9 +22,6 @@ var settingGroups = []kong.Group{
 	{Key: "general", Title: "General:"},
 }
 
-// variablePrefix begins the name of every variable of ours.
-const variablePrefix = "CHASQUI_"
-
 // nameVariables gives the flags of n and of the commands below it the names of their variables: those of the tag env,
 // else CHASQUI_ and the flag's name. Flags that only the command line may give get none.
 func nameVariables(n *kong.Node, server bool) {
@@ -41,7 +38,7 @@ func nameVariables(n *kong.Node, server bool) {
 
 // variableOf returns the name of the variable for a flag.
 func variableOf(flag string) string {
-	return variablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	return cli.VariablePrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
 // isSetting reports whether a flag can be given by a variable or a file.
@@ -77,17 +74,6 @@ func counts(flag *kong.Flag, value string, server bool) bool {
 		}
 	}
 	return value != ""
-}
-
-// noSettings returns variables for a child that gets all its settings on the command line. Those of this process are
-// not for it: the two cannot have the same --admin.
-func noSettings() (variables []string) {
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, variablePrefix) {
-			variables = append(variables, name+"=")
-		}
-	}
-	return variables
 }
 
 // helpWithVariables returns the help of a flag with all its variables, whatever their values are.

@@ -167,7 +167,7 @@ func TestVariablesThatDoNotCount(t *testing.T) {
 // The proxy that "serve" starts would otherwise want the address at which "serve" answers itself.
 func TestAChildGetsNoSettings(t *testing.T) {
 	t.Setenv("CHASQUI_ADMIN", ":9325")
-	for _, variable := range noSettings() {
+	for _, variable := range cli.NoSettings() {
 		name, value, _ := strings.Cut(variable, "=")
 		t.Setenv(name, value)
 	}

@@ -162,17 +162,14 @@ func TestADataFolderThatCannotBeWrittenTo(t *testing.T) {
 	})
 }
 
-// A host starts only with room for its first segments and some more, whatever the size that was asked for.
+// A new host starts only with the free space that it asks for.
 func TestADiskWithoutRoom(t *testing.T) {
-	line, err := parse(t, "backend", "--id=b", "--data=d", "--metadata=m:1")
-	require.NoError(t, err)
-	needs := line.Backend.spaceBytes()
-	require.Greater(t, needs, 2*line.Backend.SegmentBytes)
+	const needs = 200 << 20
 	disk := memdisk.New()
 	host := nodetest.RealHost(t)
 	host.Disk = disk
 	disk.SetCapacity(needs - 1)
-	_, err = datadir.Claim(host, "backend", "b", "/data", needs)
+	_, err := datadir.Claim(host, "backend", "b", "/data", needs)
 	require.ErrorIs(t, err, node.ErrDiskFull)
 	require.ErrorContains(t, err, "data folder /data")
 	disk.SetCapacity(needs)

@@ -23,7 +23,7 @@ func TestStatusAndMetricsKnowTheAgeOfTheLastBackup(t *testing.T) {
 	}
 	const metric, old = "chasqui_backup_age_seconds", 50 * time.Hour
 	dev := devOf(t, "--slots=1")
-	start(t, dev.Listen, dev.run).create()
+	start(t, dev.Listen, dev.RunUntil).create()
 	admin := load(t, dev.Data).Processes[0].Admin
 	look := func() *status.Backup {
 		requireHealthy(t, dev.Data) // whatever the age is

@@ -24,7 +24,7 @@ func TestStatusNamesStoredSettingsThatAreRefusedToday(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--auth=on")
-	s := start(t, dev.Listen, dev.run)
+	s := start(t, dev.Listen, dev.RunUntil)
 	run := func(command string) string { return runCommand(t, command+" --data "+dev.Data) }
 	const deny = `{"Statement":{"Effect":"Deny","Action":"*","Condition":{"Null":{"aws:FederatedProvider":"false"}},`
 	const everyPod = `{"Statement":[{"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringLike":` +
@@ -76,7 +76,7 @@ func TestStatusNamesStoredSettingsThatAreRefusedToday(t *testing.T) {
 	keyring, err := os.ReadFile(filepath.Join(dev.Data, keyringFile))
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(other.Data, keyringFile), keyring, 0o600))
-	s = start(t, other.Listen, other.run)
+	s = start(t, other.Listen, other.RunUntil)
 	require.NotContains(t, runCommand(t, "restore --early "+backup+" --data "+other.Data), "error")
 	require.Equal(t, []string{"queue hello, Policy"}, named(other.Data))
 	s.send("a")
@@ -88,7 +88,7 @@ func TestAStoredTrustPolicyWithADeletedUserCanBeSetAgain(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--auth=on")
-	start(t, dev.Listen, dev.run)
+	start(t, dev.Listen, dev.RunUntil)
 	run := func(command string) string { return runCommand(t, command+" --data "+dev.Data) }
 	file := filepath.Join(t.TempDir(), "trust.json")
 	require.NoError(t, os.WriteFile(file, []byte(`{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole",`+

@@ -27,6 +27,7 @@ import (
 
 	"chasqui/chaos/sdk"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/status"
 	"chasqui/node"
 	"chasqui/node/localcluster"
@@ -243,7 +244,7 @@ func requireHealthy(t *testing.T, data string) {
 }
 
 // devOf and upOf return a command with a data folder and an address of its own, as its command line makes it.
-func devOf(t *testing.T, args ...string) *devCommand {
+func devOf(t *testing.T, args ...string) *daemon.DevCommand {
 	t.Helper()
 	line, err := parseQuickly(t, append([]string{"dev", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
@@ -251,7 +252,7 @@ func devOf(t *testing.T, args ...string) *devCommand {
 	return &line.Dev
 }
 
-func upOf(t *testing.T, args ...string) *upCommand {
+func upOf(t *testing.T, args ...string) *daemon.UpCommand {
 	t.Helper()
 	line, err := parseQuickly(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
@@ -262,7 +263,7 @@ func upOf(t *testing.T, args ...string) *upCommand {
 
 func TestDevKeepsMessagesOverARestart(t *testing.T) {
 	command := devOf(t)
-	first := start(t, command.Listen, command.run)
+	first := start(t, command.Listen, command.RunUntil)
 	first.create()
 	const canary = "one-7f3a90c2"
 	first.send(canary)
@@ -270,16 +271,16 @@ func TestDevKeepsMessagesOverARestart(t *testing.T) {
 
 	taken := devOf(t, "--listen="+command.Listen)
 	g := &cli.Global{Stdout: io.Discard, Stderr: io.Discard}
-	err := taken.run(context.Background(), g)
+	err := taken.RunUntil(context.Background(), g)
 	require.ErrorIs(t, err, node.ErrAddressInUse)
 	require.ErrorContains(t, err, "--listen")
 	inUse := devOf(t, "--data="+command.Data)
-	err = inUse.run(context.Background(), g)
+	err = inUse.RunUntil(context.Background(), g)
 	require.ErrorIs(t, err, node.ErrLocked)
 	require.ErrorContains(t, err, "--data")
 	first.stop()
 
-	second := start(t, command.Listen, command.run)
+	second := start(t, command.Listen, command.RunUntil)
 	second.send("two")
 	require.ElementsMatch(t, []string{canary, "two"}, second.receive(2))
 	second.stop()
@@ -287,9 +288,10 @@ func TestDevKeepsMessagesOverARestart(t *testing.T) {
 
 	_, code := runStatus(t, "--data", command.Data)
 	require.Equal(t, 1, code)
-	require.ErrorContains(t, devOf(t, "--data="+command.Data, "--slots=3").run(context.Background(), g), "give --slots 2")
+	moreSlots := devOf(t, "--data="+command.Data, "--slots=3")
+	require.ErrorContains(t, moreSlots.RunUntil(context.Background(), g), "give --slots 2")
 	up := upOf(t, "--data="+command.Data)
-	require.ErrorContains(t, up.run(context.Background(), g), `data folder belongs to dev "dev", not to cluster "up"`)
+	require.ErrorContains(t, up.RunUntil(context.Background(), g), `data folder belongs to dev "dev", not to cluster "up"`)
 }
 
 // requireNowhere checks that no file of a data folder contains a text.
@@ -315,7 +317,7 @@ func TestUpSurvivesTheDeathOfEveryRole(t *testing.T) {
 	t.Setenv(programVariable, "1")
 	command := upOf(t, "--slots=2")
 	began := time.Now()
-	s := start(t, command.Listen, command.run)
+	s := start(t, command.Listen, command.RunUntil)
 	if time.Since(began) < 3*time.Second { // on a busy machine some hosts start so late that others rightly miss them
 		require.Empty(t, logged(t, command.Data, "WARN", "ERROR"), "a start is nothing to worry about")
 	}

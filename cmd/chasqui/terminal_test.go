@@ -67,7 +67,7 @@ func TestOnATerminal(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	runCommand(t, "queue create orders --dlq orders-dead")
 	runCommand(t, "msg send orders '"+strings.Repeat("long ", 100)+"'")
@@ -183,7 +183,7 @@ func TestDevIsQuietOnATerminal(t *testing.T) {
 // TestTail: messages are shown as they come, and stay as they are.
 func TestTail(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	runCommand(t, "queue create jobs")
 	runCommand(t, "msg send jobs one two three")
@@ -215,7 +215,7 @@ func TestAnOutageEndsNeitherTailNorTop(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	runCommand(t, "queue create jobs")
 	runCommand(t, "msg send jobs one")
 	seen, troubles := &nodetest.Output{}, &nodetest.Output{}
@@ -238,7 +238,7 @@ func TestAnOutageEndsNeitherTailNorTop(t *testing.T) {
 	shows(troubles, "no messages can be seen: ")
 	shows(screen, "no new numbers: ")
 
-	system = start(t, dev.Listen, dev.run)
+	system = start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	runCommand(t, "msg send jobs two")
 	shows(seen, "  two\n")
@@ -294,7 +294,7 @@ func TestASignalThatComesTwice(t *testing.T) {
 // them.
 func TestCompletion(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	for _, queue := range []string{"orders", "payments.fifo"} {
 		runCommand(t, "queue create "+queue)

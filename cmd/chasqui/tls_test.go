@@ -55,7 +55,7 @@ func TestClientsUseTLS(t *testing.T) {
 	address := freeAddress(t)
 	args, file := certified(t, address)
 	command := upOf(t, append(args, "--slots=1", "--metadata=1", "--balancers=1", "--frontends=2")...)
-	s := start(t, address, command.run)
+	s := start(t, address, command.RunUntil)
 	requireHealthy(t, command.Data)
 
 	// The console finds the endpoint, the key and the certificate in the context that "up" has written.
@@ -126,14 +126,14 @@ func TestDevWithTLS(t *testing.T) {
 	}
 	address := freeAddress(t)
 	args, file := certified(t, address)
-	s := start(t, address, devOf(t, append(args, "--slots=1", "--auth=on")...).run)
+	s := start(t, address, devOf(t, append(args, "--slots=1", "--auth=on")...).RunUntil)
 	require.NotContains(t, runCommand(t, "queue create hello"), "error")
 	require.Contains(t, runCommand(t, "msg send hello world"), "MESSAGE ID")
 	s.stop()
 
 	foreign := devOf(t, "--listen="+address, "--certificate="+file,
 		"--certificate-key="+filepath.Join(filepath.Dir(file), "key.pem"))
-	require.ErrorContains(t, foreign.run(context.Background(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard}),
+	require.ErrorContains(t, foreign.RunUntil(context.Background(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard}),
 		"--public-url")
 	_, err := parse(t, "dev", "--certificate="+file)
 	require.ErrorContains(t, err, "give both")

@@ -18,7 +18,7 @@ func TestTopics(t *testing.T) {
 		return
 	}
 	dev := devOf(t, "--slots=1", "--cooldown=0s")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	playScript(t, "testdata/topics.txt", newMask(dev.Listen, dev.Data))

@@ -120,7 +120,7 @@ func testVirtualIP(t *testing.T) {
 	ipCommand(t, "link set lan up")
 	first, second := newMachine(t, 1), newMachine(t, 2)
 	dev := devOf(t, "--listen="+lanServices+":9340", "--trusted-proxies="+first.ip+","+second.ip)
-	s := start(t, dev.Listen, dev.run)
+	s := start(t, dev.Listen, dev.RunUntil)
 	defer s.stop()
 	first.start(t, "--primary", "--peer="+second.ip+":9330")
 	second.start(t, "--secondary", "--peer="+first.ip+":9330")

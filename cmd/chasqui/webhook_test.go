@@ -13,7 +13,7 @@ import (
 // TestWebhooks posts to the addresses that commands print.
 func TestWebhooks(t *testing.T) {
 	dev := devOf(t, "--slots=1")
-	system := start(t, dev.Listen, dev.run)
+	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	run := func(command string) string { return strings.TrimSpace(runCommand(t, command)) }

@@ -1,0 +1,26 @@
+package daemon
+
+import "github.com/alecthomas/kong"
+
+// adminFlags are flags of every command that runs one role.
+type adminFlags struct {
+	Admin string `help:"${admin}" placeholder:"HOST:PORT"`
+}
+
+// DefaultAdminAddress is the default admin address of "dev" and "up".
+const DefaultAdminAddress = "127.0.0.1:9325"
+
+// HelpVariables returns help texts that are too long for the tags of their flags, which cannot be split into lines.
+func HelpVariables() kong.Vars {
+	const paths = "/livez, /readyz, /servingz, /metrics and /debug/pprof/"
+	return kong.Vars{
+		"adminPaths": paths,
+		"firstAdmin": "Address of " + paths + " of the first frontend; chasqui status shows the others.",
+		"admin": "Address of /livez, /readyz, /servingz, /metrics, /metrics/queues and, for this machine only, " +
+			"/debug/pprof/; off if empty. Keep it in your own network.",
+		"maxMemory": "Memory for messages, such as 4GiB; a bare number is of MiB, and 0 is no limit. " +
+			"Long backlogs go to the disk when half is used, and the largest " +
+			"queues refuse sends near the limit. Default: half of the machine's or container's memory beyond" +
+			" 768 MiB, 8192 at most.",
+	}
+}

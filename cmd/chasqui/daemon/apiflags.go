@@ -1,0 +1,268 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/frontend"
+	"chasqui/frontend/encryption"
+	"chasqui/frontend/services"
+	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/sts"
+	"chasqui/frontend/services/topics"
+	"chasqui/metadata/catalog"
+	"chasqui/metadata/server"
+	"chasqui/node"
+	"chasqui/node/identity"
+)
+
+// apiFlags are what clients notice of the SQS API: flags of frontend, and of dev and up for the frontends they run.
+type apiFlags struct {
+	Auth          string   `help:"on: requests need an access key, and a policy that allows them. off: any key will do. Default: on, but off for dev on a loopback address." enum:"on,off," default:"" placeholder:"on|off"`
+	AllowAnyone   bool     `help:"Allow --auth off on an address that other machines reach. They can then read, send and delete everything."`
+	Account       string   `help:"Account, 12 digits, of callers whose access key is not an account number." default:"000000000000"`
+	Region        string   `help:"Region of all queues; requests may be signed for any." default:"us-east-1"`
+	PublicURL     string   `help:"Base of queue URLs, such as https://sqs.example.org. Default: the address that a request was sent to." placeholder:"URL"`
+	AllowOrigin   []string `help:"Origins of web pages that may use the service; others are refused." placeholder:"URL"`
+	AllowHost     []string `help:"Host names for requests, besides addresses, localhost and that of --public-url; * is any. Default: any, but none for dev and up on a loopback address." placeholder:"NAME"`
+	NoDeleteQueue bool     `help:"Refuse DeleteQueue: only operators delete queues (chasqui queue delete --admin)."`
+	FifoQuota     bool     `help:"Refuse more than 300 sends or 300 receives a second for each FIFO queue, as SQS does."`
+	CreateQueues  bool     `help:"Create a missing queue, with default settings, when a message is sent to it."`
+
+	AccessLog string `help:"Requests that are logged: off, errors, slow (errors and requests over a second, without the wait of long polls), or all." enum:"off,errors,slow,all" default:"slow"`
+
+	Kms      map[string]string `help:"Keys of queues, by KmsMasterKeyId: an ARN of AWS KMS, or a URL of HashiCorp Vault or OpenBao, such as https://vault:8200/v1/transit/keys/orders. Default: the keyring for all names." mapsep:"," placeholder:"NAME=KEY"`
+	KmsToken string            `help:"File with the token for Vault or OpenBao. It is read for each request." placeholder:"FILE" type:"path"`
+
+	PushAllow []string `help:"Servers to which queues may push messages: ranges such as 10.1.0.0/16, and the word public for the internet. Default: none." placeholder:"RANGE|public"`
+
+	TopicSignatures string `help:"Scheme and host at which subscribers find the certificate of topics; off: messages have no signatures. Default: the address that a message was published to." placeholder:"URL|off"`
+
+	issuerFlags   `embed:""`
+	PlainSessions bool `help:"Hand out the temporary keys of roles over plain HTTP too."`
+
+	BehindHTTPProxy bool `name:"behind-http-proxy" help:"All requests come through an HTTP proxy. Policies and limits then see no client addresses, and temporary keys are handed out over plain HTTP, as with --plain-sessions."`
+}
+
+// configure puts the flags into a frontend's configuration.
+func (f *apiFlags) configure(cfg *frontend.Config) {
+	cfg.DefaultAccount, cfg.Region, cfg.PublicURL = f.Account, f.Region, f.PublicURL
+	cfg.AllowOrigins, cfg.AllowHosts, cfg.BehindHTTPProxy = f.AllowOrigin, f.AllowHost, f.BehindHTTPProxy
+	cfg.AccessLog = frontend.AccessLog(f.AccessLog)
+	cfg.NoDeleteQueue, cfg.CreateQueues, cfg.FIFOQuota = f.NoDeleteQueue, f.CreateQueues, f.FifoQuota
+}
+
+// servicesConfig returns what the flags say about the services of a frontend.
+func (f *apiFlags) servicesConfig() services.Config {
+	return services.Config{
+		Push: len(f.PushAllow) > 0, TopicSignatures: f.TopicSignatures,
+		STS: sts.Config{PlainSessions: f.PlainSessions || f.BehindHTTPProxy},
+	}
+}
+
+// Validate is called with the command line. "up" would notice only by frontends that do not start.
+func (f *apiFlags) Validate() error {
+	cfg := frontend.DefaultConfig()
+	f.configure(&cfg)
+	for name, key := range f.Kms {
+		if _, err := newKMS(nil, key, nil); err != nil {
+			return fmt.Errorf("--kms %s: %w", name, err)
+		}
+	}
+	if _, err := push.ParseTargets(f.PushAllow); err != nil {
+		return fmt.Errorf("--push-allow: %w", err)
+	}
+	if err := f.issuerFlags.check(); err != nil {
+		return err
+	}
+	if err := cfg.Validate(); err != nil || f.TopicSignatures == topics.NoSignatures {
+		return err
+	}
+	return frontend.ValidateBaseURL("URL of topic signatures", f.TopicSignatures)
+}
+
+// services returns the keys of key management services by their names.
+func (f *apiFlags) services(g *cli.Global, network node.Network) (map[string]encryption.KMS, error) {
+	services := map[string]encryption.KMS{}
+	token := func() (string, error) { return "", nil }
+	if f.KmsToken != "" {
+		if _, err := cli.ReadFolder(g, filepath.Dir(f.KmsToken)); err != nil { // an agent may write the file later
+			return nil, fmt.Errorf("--kms-token %s: %w", f.KmsToken, err)
+		}
+		token = func() (string, error) {
+			text, err := cli.ReadFile(g, f.KmsToken)
+			return string(text), err
+		}
+	}
+	for name, key := range f.Kms {
+		service, err := newKMS(network, key, token)
+		if err != nil {
+			return nil, fmt.Errorf("--kms %s: %w", name, err)
+		}
+		services[name] = service
+	}
+	return services, nil
+}
+
+// newKMS returns the key that a value of --kms stands for.
+func newKMS(network node.Network, key string, token func() (string, error)) (encryption.KMS, error) {
+	if strings.HasPrefix(key, "arn:") {
+		return newAWSKey(network, key)
+	}
+	return encryption.NewTransit(network, key, token)
+}
+
+// endpoint returns the URL that clients use for a system that listens on an address, with or without TLS.
+func (f *apiFlags) endpoint(listen string, encrypted bool) string {
+	if f.PublicURL != "" {
+		return strings.TrimSuffix(f.PublicURL, "/")
+	}
+	return cli.Endpoint(listen, encrypted)
+}
+
+// firstKeyTimeout bounds the making of an installation's first access key.
+const firstKeyTimeout = 10 * time.Second
+
+// provideKey makes the access key for the root of the account at the first start of a system that asks for signatures.
+func (f *apiFlags) provideKey(ctx context.Context, host node.Host, g *cli.Global, data string) {
+	if f.Auth != "on" {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, firstKeyTimeout)
+	defer cancel()
+	if err := accounts.FirstRootKey(bounded, g, data, f.Account); err != nil {
+		host.Log.Warn("there is no access key yet; make one with \"chasqui key create --root\"", "error", err)
+	}
+}
+
+// localContext says how commands on this machine reach a system: the URL that clients use, a file with certificates
+// that it may show, where its pages for operators are, and its data folder.
+func (f *apiFlags) localContext(endpoint, authority, admin, data string) *cli.Context {
+	local := &cli.Context{Endpoint: endpoint, Region: f.Region, CAFile: authority, Admin: admin, Data: data}
+	if f.Auth == "on" {
+		local.KeyFile = filepath.Join(data, identity.RootKeyName)
+	}
+	return local
+}
+
+// shownConsole returns how to get to the web console. A link that logs a user in is for a person, and must not be in
+// a log.
+func shownConsole(g *cli.Global, host node.Host, admin string, keyring *encryption.Keyring, protected bool) string {
+	if link := ConsoleLink(host, admin, keyring, protected, false); g.OnTerminal() || link == consoleURL(admin) {
+		return link
+	}
+	return os.Args[0] + " console"
+}
+
+// printEndpoint shows how to talk to a system that listens on an address, and writes it into the context "local", so
+// that commands on this machine find the system and its key by themselves. pages is the address of the web console, or
+// "".
+func (f *apiFlags) printEndpoint(host node.Host, g *cli.Global, listen string, local *cli.Context, pages string) error {
+	keys := "Any access key will do, because only this machine reaches this address."
+	if f.AllowAnyone {
+		keys = "Any access key will do. EVERY PROGRAM THAT REACHES THIS ADDRESS CAN READ AND DELETE EVERYTHING."
+	}
+	if f.Auth == "on" {
+		keys = "Requests must be signed. The first access key, which may do everything, is in " + local.KeyFile +
+			". With --auth off any key will do."
+	}
+	option := ""
+	contexts, err := g.OpenContexts(true)
+	if err == nil {
+		err = contexts.Save(cli.LocalContext, local)
+	}
+	switch {
+	case err != nil:
+		host.Log.Warn("commands on this machine will not find this system by themselves: give them --endpoint, "+
+			"--data and a key", "error", err)
+	case contexts.Current() != cli.LocalContext:
+		option = " -c " + cli.LocalContext
+	}
+	more := ""
+	if host, port, err := net.SplitHostPort(listen); err == nil && cli.IsEveryAddress(host) && f.PublicURL == "" {
+		scheme, _, _ := strings.Cut(local.Endpoint, ":")
+		more = "For clients on other machines add --public-url, such as " + scheme + "://THIS-MACHINE:" + port + ".\n"
+	}
+	if pages != "" {
+		pages = "Look at it in a browser: " + pages + "\n"
+	}
+	_, err = fmt.Fprintf(g.Stdout, `
+chasqui is ready at %[1]s
+%[6]s
+  %[5]s queue create hello%[2]s
+  %[5]s msg send hello "hello, world"%[2]s
+  %[5]s msg receive hello --delete%[2]s
+
+For the AWS command line and every AWS SDK:
+
+  eval "$(%[5]s context env%[2]s)"
+  aws --endpoint-url $AWS_ENDPOINT_URL_SQS sqs list-queues
+
+%[3]s
+%[4]sCtrl-C stops it. To start afresh, delete %[7]s afterwards.
+`, local.Endpoint, option, keys, more, os.Args[0], pages, local.Data)
+	return err
+}
+
+// guardLoopback lets an installation that only this machine reaches be known by the usual names only. A web page could
+// have another that leads here.
+func (f *apiFlags) guardLoopback(listen string) {
+	if len(f.AllowHost) == 0 && cli.IsLoopback(listen) {
+		f.AllowHost = []string{"localhost"}
+	}
+}
+
+// chooseAuth sets --auth to a default if it was left out. What serves without keys must not be open to other machines
+// by mistake.
+func (f *apiFlags) chooseAuth(listen, otherwise string) error {
+	f.Auth = cmp.Or(f.Auth, otherwise)
+	if f.Auth == "off" && !f.AllowAnyone && !cli.IsLoopback(listen) {
+		return fmt.Errorf("--listen %s: other machines can reach this address, and without keys their programs can "+
+			"read and delete every message: "+
+			"add --auth on, or --allow-anyone if that is what you want", listen)
+	}
+	return nil
+}
+
+// catalogFlags are the times that the metadata hosts keep: flags of metadata, and of dev, up and serve for the metadata
+// hosts they run.
+type catalogFlags struct {
+	Cooldown      time.Duration `help:"How long until a deleted queue's name can be reused, or a purged queue can be purged again." default:"60s"`
+	RestoreWindow time.Duration `help:"How long a deleted queue can be restored; its messages use space for an hour longer. 0s: deletions are final." default:"24h"`
+	ReplaceAfter  time.Duration `help:"How long a backend host may be unreachable before others permanently take over its replicas." default:"5m"`
+	RaiseAfter    time.Duration `help:"How long all hosts must run a new version before the level rises. Until then you can roll back." default:"10m"`
+	Shards        int           `help:"Shards of the queues' records, each on three metadata hosts; 0: every metadata host keeps all. Fixed when the cluster is made." default:"0"`
+	PassOn        bool          `help:"Metadata hosts forward requests to the host that can answer, so other hosts need to reach only one."`
+	FoundLevel    int           `help:"Level of a new cluster, for tests of upgrades." hidden:""`
+	MigrateEvery  time.Duration `help:"Interval of random migrations of partitions, for tests." hidden:""`
+	HoldLevel     bool          `help:"Keep the level, so that you can return to the earlier version at any time."`
+}
+
+// Validate is called with the command line. "up" would notice only by metadata hosts that do not start.
+func (f *catalogFlags) Validate() error {
+	if f.Cooldown < 0 || f.Cooldown > catalog.TombstoneKeep {
+		return fmt.Errorf("--cooldown %v: 0s to %v are possible", f.Cooldown, catalog.TombstoneKeep)
+	}
+	if f.RestoreWindow < 0 || f.RestoreWindow > catalog.RestoreMax {
+		return fmt.Errorf("--restore-window %v: 0s to %v are possible", f.RestoreWindow, catalog.RestoreMax)
+	}
+	if f.ReplaceAfter < server.DeadAfter {
+		return fmt.Errorf("--replace-after %v: at least %v are needed to notice that a host is silent", f.ReplaceAfter,
+			server.DeadAfter)
+	}
+	if f.RaiseAfter < 0 {
+		return fmt.Errorf("--raise-after %v: must not be negative", f.RaiseAfter)
+	}
+	if f.Shards < 0 || f.Shards > catalog.ShardsMax {
+		return fmt.Errorf("--shards %d: 0 to %d are possible", f.Shards, catalog.ShardsMax)
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+
+	"github.com/alecthomas/kong"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/launcher"
+	"chasqui/cmd/chasqui/testrun"
+	"chasqui/frontend/services/exam"
+	"chasqui/node"
+)
+
+// DevCommand is "chasqui dev".
+type DevCommand struct {
+	Data             string `help:"Folder for the data; the same folder brings the same queues back." default:"./data" type:"path"`
+	Listen           string `help:"Address that clients use." default:"127.0.0.1:9324"`
+	Admin            string `help:"Address of ${adminPaths}. Off if empty." default:"127.0.0.1:9325"`
+	Slots            int    `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"2"`
+	apiFlags         `embed:""`
+	certificateFlags `embed:""`
+	proxyFlags       `embed:""`
+	catalogFlags     `embed:""`
+	lossFlags        `embed:""`
+	queueFlags       `embed:""`
+	Tests            []string `arg:"" optional:"" help:"Test command, after --. The system stops when the command exits."`
+
+	// Exam examines the clients of "chasqui exam". It is nil otherwise.
+	Exam *exam.Exam `kong:"-"`
+	// ready, if it is not nil, is called with the way to the system as soon as clients can use it.
+	ready func(local *cli.Context)
+}
+
+// Help is shown by chasqui dev --help.
+func (*DevCommand) Help() string {
+	return `Runs one metadata host, one backend host and one frontend. It does everything that a cluster does except replication:
+messages are written to one disk before they are acknowledged.
+
+With a test command after --, the system starts empty and on a free port, unless you set --data and --listen. Names of
+deleted queues can be reused immediately, and the AWS SDKs' variables point the tests to this system. The tests start
+when it is ready, and chasqui exits with their exit code.
+
+Examples:
+
+    chasqui dev
+    chasqui dev -- go test ./...
+    chasqui dev --data /tmp/queues --listen 127.0.0.1:4566
+    chasqui dev --queues elasticmq.conf`
+}
+
+// Validate is called with the command line. Without it neither Validate of the embedded flags would be.
+func (c *DevCommand) Validate(selected *kong.Context) error {
+	if len(c.Tests) > 0 && !slices.Contains(selected.Args, "--") { // it may be a folder, which belongs behind --data
+		return cli.Misused("unexpected argument %s: a command for tests stands behind two hyphens, as in "+
+			"chasqui dev -- %[1]s", c.Tests[0])
+	}
+	return cmp.Or(c.apiFlags.Validate(), c.certificateFlags.Validate(), c.proxyFlags.Validate(), c.catalogFlags.Validate())
+}
+
+// Run runs the system until it is told to stop.
+func (c *DevCommand) Run(g *cli.Global, selected *kong.Context) error {
+	chosen := func(flag string) bool {
+		return slices.ContainsFunc(selected.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == flag })
+	}
+	signalled, release := untilSignal(g.Machine)
+	defer release()
+	defer context.AfterFunc(signalled, g.Restarter.Cancel)()
+	if len(c.Tests) > 0 {
+		return c.test(signalled, g, chosen)
+	}
+	if g.OnTerminal() && os.Getenv("CHASQUI_LOG_LEVEL") == "" && !chosen("log-level") {
+		g.LogLevel = slog.LevelWarn // the log would hide how to use the system
+	}
+	err := c.RunUntil(signalled, g)
+	if errors.Is(err, node.ErrDamaged) {
+		return fmt.Errorf("%w\nThere is no other copy of it. Restore %s from a backup, or move it away and start again", err,
+			c.Data)
+	}
+	return err
+}
+
+// test runs tests with the system. What was not chosen in the command line is as tests need it.
+func (c *DevCommand) test(ctx context.Context, g *cli.Global, chosen func(flag string) bool) error {
+	if err := testrun.Check(c.Tests); err != nil {
+		return err
+	}
+	if !chosen("data") {
+		c.Data = ""
+	}
+	if !chosen("listen") {
+		c.Listen = ""
+	}
+	if !chosen("admin") {
+		c.Admin = "127.0.0.1:0"
+	}
+	if !chosen("cooldown") {
+		c.Cooldown = 0
+	}
+	return testrun.WithSystem(ctx, g, c.forTests(), func(local *cli.Context, contexts string) error {
+		return testrun.Run(testrun.Command(ctx, g, c.Tests, local, contexts))
+	})
+}
+
+// forTests returns a system with the flags of the command.
+func (c *DevCommand) forTests() testrun.System {
+	run := func(ctx context.Context, g *cli.Global, listen, data string, ready func(*cli.Context)) error {
+		system := *c
+		system.Listen, system.Data, system.ready = listen, data, ready
+		return system.RunUntil(ctx, g)
+	}
+	return testrun.System{Listen: c.Listen, Data: c.Data, Run: run}
+}
+
+// RunUntil runs the system until ctx ends.
+func (c *DevCommand) RunUntil(ctx context.Context, g *cli.Global) error {
+	if err := c.readQueues(g); err != nil {
+		return err
+	}
+	otherwise := "on"
+	if cli.IsLoopback(c.Listen) {
+		otherwise = "off"
+	}
+	if err := c.chooseAuth(c.Listen, otherwise); err != nil {
+		return err
+	}
+	c.guardLoopback(c.Listen)
+	encrypted := c.Certificate != ""
+	authority, err := c.check(g, c.endpoint(c.Listen, encrypted))
+	if err != nil {
+		return err
+	}
+	trusted, err := c.trusted()
+	if err != nil {
+		return err
+	}
+	dev := &launcher.Dev{Data: c.Data, Listen: c.Listen, Slots: c.Slots, Shards: c.Shards, TLS: encrypted}
+	return dev.Run(ctx, g, &devSystem{
+		flags: c, global: g, authority: authority, trusted: trusted, failed: make(chan error, 1),
+	})
+}

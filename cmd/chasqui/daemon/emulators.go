@@ -1,0 +1,88 @@
+package daemon
+
+import (
+	"context"
+	"net/http"
+
+	"chasqui/backend/partitions"
+	"chasqui/cmd/chasqui/adminserver"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend"
+	"chasqui/metadata"
+)
+
+// localStackHealth are the paths at which LocalStack says how it is, of new and of old versions. Compose files start
+// other containers after that.
+var localStackHealth = []string{"/_localstack/health", "/health"}
+
+// elasticMQQueue is a queue as the statistics of ElasticMQ have it.
+type elasticMQQueue struct {
+	Name       string `json:"name"`
+	Statistics struct {
+		Visible  int `json:"approximateNumberOfVisibleMessages"`
+		InFlight int `json:"approximateNumberOfInvisibleMessages"`
+		Delayed  int `json:"approximateNumberOfMessagesDelayed"`
+	} `json:"statistics"`
+}
+
+// serveLikeEmulators answers what scripts ask LocalStack and ElasticMQ besides SQS.
+func (c *FrontendCommand) serveLikeEmulators(
+	p *role, server *frontend.Server, client *metadata.Client, queues *partitions.Client,
+) {
+	for _, path := range localStackHealth {
+		server.ServePage(path, func(w http.ResponseWriter, r *http.Request) {
+			// With blanks, as scripts look for it with grep. LocalStack says "available" until a service is used, and
+			// "running" then. A script looks for one of them, so both are there.
+			status, text := http.StatusOK,
+				`{"services": {"sqs": "running", "sns": "running"}, "features": {"sqs": "available", "sns": "available"}}`
+			if ready, _ := server.Ready(r.Context()); !ready || !c.complete.Load() {
+				status, text = http.StatusServiceUnavailable, `{"services": {"sqs": "starting", "sns": "starting"}}`
+			}
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte(text + "\n")) // an error means that the client is gone
+		})
+	}
+	p.admin.Handle("GET /statistics/queues", func(w http.ResponseWriter, r *http.Request) {
+		list, err := statisticsOf(r.Context(), client, queues, c.Account)
+		if err != nil {
+			adminserver.WriteText(w, http.StatusServiceUnavailable, err.Error()+"\n")
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = cli.WriteJSON(w, list, "") // an error means that the client is gone
+	})
+}
+
+// statisticsOf returns all queues of an account.
+func statisticsOf(
+	ctx context.Context, client *metadata.Client, queues *partitions.Client, account string,
+) (list []elasticMQQueue, err error) {
+	slots, err := client.Slots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	counted, err := queues.AllQueues(ctx, slots, partitions.Selection{Account: account})
+	if err != nil {
+		return nil, err
+	}
+	byName := map[string]*partitions.QueueStats{}
+	for i := range counted {
+		byName[counted[i].Name] = &counted[i]
+	}
+	for after, more := "", true; more; more = after != "" {
+		var names []string
+		names, after, err = client.ListQueues(ctx, account, "", after, metadata.ListLimitMax)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			q := elasticMQQueue{Name: name}
+			if of := byName[name]; of != nil { // otherwise the queue was never used
+				q.Statistics.Visible, q.Statistics.InFlight, q.Statistics.Delayed = of.Visible, of.InFlight, of.Delayed
+			}
+			list = append(list, q)
+		}
+	}
+	return list, nil
+}

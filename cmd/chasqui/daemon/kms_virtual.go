@@ -1,0 +1,15 @@
+//go:build wasip1
+
+package daemon
+
+import (
+	"errors"
+
+	"chasqui/frontend/encryption"
+	"chasqui/node"
+)
+
+// newAWSKey returns an error: simulated machines have no AWS SDK, and could not reach AWS.
+func newAWSKey(node.Network, string) (encryption.KMS, error) {
+	return nil, errors.New("keys of AWS KMS cannot be used in a simulation")
+}

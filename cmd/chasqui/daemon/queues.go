@@ -1,0 +1,130 @@
+//go:build !wasip1
+
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/queues"
+	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/proxyheader"
+	"chasqui/node"
+)
+
+// queueFlags declare the queues that a system has from its start: flags of dev and up. Frontends have none: they know
+// no access key, and several would have to agree.
+type queueFlags struct {
+	Queues declaredQueues `help:"File with queues to create and change at each start (chasqui queue apply --help). May be repeated. The file of --config can have them itself, below queues." placeholder:"FILE" complete:"file"`
+	Topics declaredTopics `help:"The same for topics, below topics in the file of --config." hidden:""`
+}
+
+// declaredQueues is the value of --queues.
+type declaredQueues struct {
+	paths []string        // of files
+	file  *queuefile.File // what they declare, or --config
+}
+
+// Decode reads the value from the command line or a variable, which name a file, or from the file of --config. It is
+// called for each --queues.
+func (d *declaredQueues) Decode(ctx *kong.DecodeContext) error {
+	token, err := ctx.Scan.PopValue("file")
+	if err != nil {
+		return err
+	}
+	path, isText := token.Value.(string)
+	switch {
+	case path == "-":
+		return errors.New("give the name of a file: the standard input cannot be read again at the next start")
+	case isText:
+		d.paths = append(d.paths, kong.ExpandPath(path))
+	default:
+		d.file, err = queuefile.Declared(token.Value)
+	}
+	return err
+}
+
+// declaredTopics are what the file of --config has below topics.
+type declaredTopics []queuefile.Topic
+
+// Decode reads the value.
+func (d *declaredTopics) Decode(ctx *kong.DecodeContext) error {
+	token, err := ctx.Scan.PopValue("topics")
+	if err != nil {
+		return err
+	}
+	if _, isText := token.Value.(string); isText {
+		return errors.New("a file with topics is given with --queues")
+	}
+	*d, err = queuefile.DeclaredTopics(token.Value)
+	return err
+}
+
+// RejectEmulatorConfig returns an error if a file has no flags, but is one of an emulator.
+func RejectEmulatorConfig(g *cli.Global, path string) error {
+	text, err := cli.ReadFile(g, path)
+	if err != nil {
+		return nil // which the caller tells
+	}
+	return queuefile.AsConfig(path, text)
+}
+
+// readQueues reads the files, if there are any. It is called before anything is started, so that mistakes in them are
+// found first.
+func (f *queueFlags) readQueues(g *cli.Global) (err error) {
+	if len(f.Queues.paths) > 0 {
+		f.Queues.file, err = queues.Read(g, f.Queues.paths...)
+	}
+	if err == nil && len(f.Topics) > 0 {
+		f.Queues.file = cmp.Or(f.Queues.file, new(queuefile.File))
+		f.Queues.file.Topics = append(f.Queues.file.Topics, f.Topics...)
+	}
+	return err
+}
+
+// applyMax bounds how long a system tries to have its declared queues before it is announced without them.
+const applyMax = 30 * time.Second
+
+// applyQueues creates and changes the declared queues of a system that answers at an address. local says how clients
+// reach it. If the service is not available, it tries again until applyMax. If not everything can be done, the system
+// goes on: what it stores must stay within reach.
+func (f *queueFlags) applyQueues(ctx context.Context, host node.Host, g *cli.Global, address string, encrypted bool,
+	trusted proxyheader.Trusted, local cli.Context) {
+	if f.Queues.file == nil {
+		return
+	}
+	if !encrypted {
+		local.Endpoint = "http://localhost" // --public-url may be the address of a proxy that encrypts
+	}
+	dial := func(ctx context.Context) (net.Conn, error) {
+		conn, err := host.Network.Dial(ctx, address)
+		if err != nil || !trusted.Includes(conn.LocalAddr()) {
+			return conn, err
+		}
+		client, _ := conn.LocalAddr().(*net.TCPAddr)
+		server, _ := conn.RemoteAddr().(*net.TCPAddr)
+		header, err := proxyheader.Origin{Client: client, Server: server}.Header()
+		if err == nil {
+			_, err = conn.Write(header)
+		}
+		if err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
+		return conn, nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, applyMax)
+	defer cancel()
+	err := queues.Apply(bounded, g, &local, dial, f.Queues.file)
+	for cli.ExitCode(err, 0) == cli.ExitUnavailable && node.Wait(bounded, host.Clock, applyMax/10) == nil {
+		err = queues.Apply(bounded, g, &local, dial, f.Queues.file)
+	}
+	if err != nil && ctx.Err() == nil {
+		host.Log.Error("not all queues are as declared; chasqui queue apply does what is left", "error", err)
+	}
+}

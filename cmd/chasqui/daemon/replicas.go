@@ -1,0 +1,157 @@
+package daemon
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"chasqui/backend/server"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
+	"chasqui/node/hoststatus"
+	"chasqui/node/level"
+	"chasqui/node/replication"
+	"chasqui/node/wal"
+)
+
+// replicaFlags are the flags that metadata hosts and backend hosts have in common.
+type replicaFlags struct {
+	Heartbeat      time.Duration `help:"How long a leader may be silent before an election starts." default:"500ms"`
+	DigestInterval time.Duration `help:"Time between comparisons of the replicas' states; 0 for none." default:"10m"`
+	Rejoin         bool          `help:"Start on an empty data folder after the old one was lost. End the old process first."`
+	SegmentBytes   int64         `help:"Size of one journal segment, a multiple of 4096. Below 4 MiB the largest messages may be refused." default:"67108864" type:"size"`
+	// What these two trade is disk space and start-up time against the work of writing snapshots.
+	SnapshotEntries uint64 `help:"Log entries between two snapshots. Large states wait longer." default:"65536"`
+	TrailingBytes   int64  `help:"Bytes of log kept behind a snapshot, for replicas that were briefly unavailable." default:"33554432" type:"size"`
+	lossFlags       `embed:""`
+}
+
+// backlogFlags say what backend hosts keep in memory of long backlogs.
+type backlogFlags struct {
+	OpenMessages int `help:"Messages of each partition that may wait in memory. Further ones wait on the disk; from 65536 on, only if all messages fill 256 MiB, or an eighth of --max-memory." default:"65536"`
+	RunMessages  int `help:"Messages of a backlog that are stored together." default:"512" hidden:""`
+	// OpenAhead is slot.Backlog.Ahead.
+	OpenAhead time.Duration `help:"Load delayed messages from the disk this long before they are due." default:"1m" hidden:""`
+}
+
+// Validate is called with the command line.
+func (f *backlogFlags) Validate() error {
+	if f.OpenMessages < 1 {
+		return fmt.Errorf("--open-messages %d: at least 1 is possible", f.OpenMessages)
+	}
+	if f.OpenAhead <= 0 {
+		return fmt.Errorf("--open-ahead %v: must be more than 0", f.OpenAhead)
+	}
+	if most := server.DefaultConfig().Backlog.SegmentMessages; f.RunMessages < 1 || f.RunMessages > most {
+		return fmt.Errorf("--run-messages %d: 1 to %d are possible", f.RunMessages, most)
+	}
+	return nil
+}
+
+// lossFlags are flags of the hosts that keep data, and of dev for those that it runs.
+type lossFlags struct {
+	AcceptLoss string `help:"Serve with a data folder that lacks acknowledged data. Messages may be lost. A host that refuses to start prints the value, which works once." placeholder:"ID"`
+}
+
+const (
+	// heartbeatMin is the least that package replication takes.
+	heartbeatMin = 5 * time.Millisecond
+	// heartbeatMax is longer than any operator wants to wait for a leader. It refuses a number that was meant as
+	// milliseconds.
+	heartbeatMax = time.Minute
+)
+
+// Validate is called with the command line. A backend host would notice only when it is given slots.
+func (f *replicaFlags) Validate() error {
+	if f.Heartbeat < heartbeatMin || f.Heartbeat > heartbeatMax {
+		return fmt.Errorf("--heartbeat %s: %s to %s are possible", f.Heartbeat, heartbeatMin, heartbeatMax)
+	}
+	if f.DigestInterval < 0 {
+		return fmt.Errorf("--digest-interval %s: it must not be negative", f.DigestInterval)
+	}
+	if f.SnapshotEntries == 0 {
+		return fmt.Errorf("--snapshot-entries 0: at least 1 is possible")
+	}
+	if f.TrailingBytes < 0 {
+		return fmt.Errorf("--trailing-bytes %d: it must not be negative", f.TrailingBytes)
+	}
+	return nil
+}
+
+// journalConfig returns the journal's configuration.
+func (f *replicaFlags) journalConfig() wal.Config {
+	cfg := wal.DefaultConfig()
+	cfg.SegmentBytes = f.SegmentBytes
+	return cfg
+}
+
+// spaceBytes is the room that a host needs to start: the segment being written, the spares, and datadir.ReserveBytes.
+func (f *replicaFlags) spaceBytes() int64 {
+	cfg := f.journalConfig()
+	return int64(1+cfg.SpareSegments)*cfg.SegmentBytes + datadir.ReserveBytes
+}
+
+// group returns the replication settings that the flags change.
+func (f *replicaFlags) group() replication.Config {
+	cfg := replication.DefaultConfig()
+	cfg.HeartbeatTimeout, cfg.DigestInterval = f.Heartbeat, f.DigestInterval
+	cfg.SnapshotEntries, cfg.TrailingBytes = f.SnapshotEntries, f.TrailingBytes
+	// A batch becomes one entry of the journal, which takes at most half a segment.
+	cfg.BatchBytesMax = min(cfg.BatchBytesMax, int(f.SegmentBytes/4))
+	return cfg
+}
+
+// openReplicas opens the journal and the node for the raft groups of a process. Roles of one process share them.
+func openReplicas(
+	p *role, cfg wal.Config, resolve func(hostID string) (address string, ok bool),
+) (*replication.Groups, error) {
+	if p.replicas != nil {
+		return p.replicas, nil
+	}
+	if err := cfg.Validate(); err != nil {
+		return nil, cli.Misconfigured("%w", err)
+	}
+	if err := datadir.KeepInPlace(p.host); err != nil {
+		p.host.Log.Warn("files are still copied on write, so this host cannot work on a full disk", "error", err)
+	}
+	journal, err := wal.Open(p.host, datadir.Journal, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("open the journal: %w", err)
+	}
+	p.atStop(func() { p.close("journal", journal.Close) })
+	earliest, err := replication.HasUnversionedData(p.host, journal, datadir.Snapshots)
+	if err == nil && earliest {
+		err = p.folder.FenceUnversionedPrograms()
+	}
+	if err == nil {
+		err = p.folder.NextBoot()
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, datadir.Snapshots, resolve)
+	p.replicas.OnDamage = p.fail
+	if p.tiebreaker {
+		p.replicas.BecomeTiebreaker()
+	}
+	p.atStop(p.replicas.Close)
+	p.setup.journal.Store(journal)
+	p.shows(journal.Metrics, p.replicas.Metrics)
+	return p.replicas, nil
+}
+
+// vitalsOf returns what reads the vitals of this process. replicas is nil if it has no data.
+func vitalsOf(replicas *replication.Groups) func() hoststatus.Vitals {
+	version, revision := cli.Version()
+	if version == "(devel)" { // which says nothing
+		version = strings.TrimSpace(version + " " + revision[:min(len(revision), 12)])
+	}
+	return func() hoststatus.Vitals {
+		vitals := hoststatus.Vitals{Version: version, Level: level.Newest}
+		if replicas != nil {
+			journal := replicas.JournalStats()
+			vitals.FreeBytes, vitals.JournalBytes, vitals.LastSync = replicas.Space().Free, journal.SizeBytes, journal.LastSync
+		}
+		return vitals
+	}
+}

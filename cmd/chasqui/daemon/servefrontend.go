@@ -1,0 +1,237 @@
+package daemon
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend/encryption"
+	"chasqui/node"
+	"chasqui/node/hoststatus"
+	"chasqui/node/localcluster"
+	"chasqui/node/metrics"
+	"chasqui/node/real/supervisor"
+	"chasqui/node/rpc"
+)
+
+// endpoint returns the URL that clients use.
+func (m *allRoles) endpoint() string {
+	return m.apiFlags.endpoint(m.commandsReach(), m.Certificate != "")
+}
+
+// commandsReach returns the address of this host for clients on its machine. No DNS may know the host name of a single
+// machine.
+func (m *allRoles) commandsReach() string {
+	if m.Alone && m.Self == "" && m.Certificate == "" && !m.listensOnName() {
+		return cli.LocalAddress(m.Listen)
+	}
+	return m.clientsReach()
+}
+
+// clientsReach returns the address of this host for clients.
+func (m *allRoles) clientsReach() string {
+	if m.Tiebreaker {
+		return m.frontendElsewhere()
+	}
+	given, port, _ := net.SplitHostPort(m.Listen)
+	return net.JoinHostPort(cmp.Or(given, m.name), port)
+}
+
+// balancersReach returns the address of the frontend for the balancers of other hosts. They believe it only if it has
+// the name under which they know this host.
+func (m *allRoles) balancersReach() string {
+	_, port, _ := net.SplitHostPort(m.Listen)
+	return net.JoinHostPort(m.name, port)
+}
+
+// entrance is the socket by which balancers reach what serves clients on this host.
+func (m *allRoles) entrance() string {
+	if m.Certificate != "" {
+		return localcluster.Socket(m.Data, tlsHost)
+	}
+	return localcluster.Socket(m.Data, frontendHost)
+}
+
+func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyring) (*role, error) {
+	p := m.process
+	listen, err := m.clientAddresses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.chooseAuth(listen[0], "on"); err != nil {
+		return nil, err
+	}
+	if m.Certificate != "" {
+		if err := m.startTLS(listen); err != nil {
+			return nil, err
+		}
+		listen = nil
+	}
+	frontend := FrontendCommand{
+		ID: m.id, Zone: m.Zone, Listen: append(listen, localcluster.Socket(m.Data, frontendHost)),
+		Advertise: cli.Address(m.balancersReach()), Metadata: m.metadataHosts(), RequestTimeout: 5 * time.Second,
+		Endpoint: m.endpoint(), apiFlags: m.apiFlags, proxyFlags: m.proxyFlags,
+	}
+	keyring.Share(p.server)
+	role := p.as(frontendHost)
+	_, err = frontend.start(m.global, role, keyring)
+	return role, err
+}
+
+// startTLS starts the proxy that clients connect to if they use TLS. It is a process of its own, which reaches nothing
+// but the frontend.
+func (m *allRoles) startTLS(listen []string) error {
+	p := m.process
+	executable, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find this program's own file: %w", err)
+	}
+	children, err := supervisor.New(p.host, supervisor.DefaultConfig())
+	if err != nil {
+		return err
+	}
+	role, control := p.as(tlsHost), localcluster.Socket(m.Data, "tls-control")
+	admin, logFile := localcluster.Socket(m.Data, "tls-admin"), filepath.Join(m.Data, "tls.log")
+	role.atStop(func() { role.close("TLS proxy", children.Stop) })
+	client := rpc.NewClient(p.host, rpc.DefaultConfig())
+	role.atStop(client.Close)
+	var authorities []string
+	if m.ClientCA != "" { // an empty path would be the folder in which the process starts
+		authorities = append(authorities, "--client-ca="+m.ClientCA)
+	}
+	err = children.Start(supervisor.Child{
+		Name: tlsHost, Path: executable, LogFile: logFile, Env: append(cli.NoSettings(), "NOTIFY_SOCKET="),
+		Args: append([]string{
+			"--log-level=" + m.global.LogLevel.String(), "--log-format=" + cmp.Or(string(m.global.LogFormat),
+				string(node.LogText)), tlsHost, "--id=" + m.id, "--listen=" + strings.Join(append(listen, m.entrance()), ","),
+			"--frontend=" + localcluster.Socket(m.Data, frontendHost),
+			"--control=" + control, "--admin=" + admin, "--plain-cluster",
+			"--certificate=" + m.Certificate, "--certificate-key=" + m.CertificateKey,
+			"--trusted-proxies=" + strings.Join(m.TrustedProxies, ","),
+		}, authorities...),
+	})
+	if err != nil {
+		return err
+	}
+	p.host.Tasks.Go("adopt the problems of the TLS proxy", func(ctx context.Context) {
+		for node.Wait(ctx, p.host.Clock, adoptPause) == nil {
+			adoptProblems(ctx, p.host, client, control)
+		}
+	})
+	p.shows(func(page *metrics.Page) { addCertificate(p.host, page, admin) })
+	role.watchEntrance(listen[0])
+	role.serve(listen[0], func(ctx context.Context) (bool, string) {
+		status, err := hoststatus.Ask(ctx, client, control)
+		if err != nil {
+			return false, rpc.Reason(err) + "; its log is " + logFile
+		}
+		return status.Healthy, status.Detail
+	})
+	return nil
+}
+
+const (
+	// adoptPause is the time between two looks at the problems of the TLS proxy, and adoptTimeout how long it may take
+	// to answer.
+	adoptPause, adoptTimeout = time.Second, time.Second
+	// certificateMetrics is how the names of the metrics begin that only the TLS proxy has.
+	certificateMetrics = "chasqui_certificate_"
+)
+
+// adoptProblems reports the problems of the TLS proxy as this host's problems, because the proxy is not queried.
+func adoptProblems(ctx context.Context, host node.Host, client *rpc.Client, control string) {
+	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
+	defer cancel()
+	status, err := hoststatus.Ask(ctx, client, control)
+	if err != nil {
+		return // the health of the role says so
+	}
+	for _, problem := range status.Problems {
+		host.Problems.Note(problem.Code, cmp.Or(problem.Subject, tlsHost), problem.Text)
+	}
+}
+
+// addCertificate adds to a page what the TLS proxy shows of the certificate at its admin address.
+func addCertificate(host node.Host, page *metrics.Page, admin string) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return host.Network.Dial(ctx, admin) }
+	client := http.Client{Timeout: adoptTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	answer, err := client.Get("http://localhost:80/metrics")
+	if err != nil {
+		host.Log.Debug("the TLS proxy does not show its metrics", "error", err)
+		return
+	}
+	defer answer.Body.Close()
+	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
+		series, number, _ := strings.Cut(lines.Text(), " ")
+		name, _, _ := strings.Cut(series, "{")
+		if value, err := strconv.ParseFloat(number, 64); err == nil && strings.HasPrefix(name, certificateMetrics) {
+			page.Add(name, value, "clients")
+		}
+	}
+}
+
+// clientAddresses returns where clients are served. That must not be all addresses: the balancer beside the frontend
+// has others for the same port. But a host that began alone keeps all addresses, because its clients may use any.
+func (m *allRoles) clientAddresses(ctx context.Context) ([]string, error) {
+	if given, _, _ := net.SplitHostPort(m.Listen); given != "" || m.listensOnName() {
+		return []string{m.clientsReach()}, nil
+	}
+	if m.beganAlone {
+		return []string{m.Listen}, nil
+	}
+	own, err := m.outwardAddress(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m.followAddress(own)
+	addresses := []string{own}
+	listener, err := m.process.host.Network.Listen(m.clientsReach())
+	if err != nil {
+		return addresses, nil // its name leads elsewhere, perhaps to a router
+	}
+	if cli.IsLoopback(listener.Addr().String()) { // on the machine itself, where programs use the name too
+		addresses = append(addresses, m.clientsReach())
+	}
+	return addresses, listener.Close()
+}
+
+// outwardTimeout is how long one host may take to answer when this one looks for its own address.
+const outwardTimeout = time.Second
+
+// outwardAddress returns the address by which this host reaches another one, with the port for clients.
+func (m *allRoles) outwardAddress(ctx context.Context) (string, error) {
+	_, port, _ := net.SplitHostPort(m.Listen)
+	host := m.process.host
+	for {
+		// The hosts of --hosts may all have been replaced.
+		for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
+			if address == m.address(m.name) {
+				continue
+			}
+			soon, cancel := context.WithTimeout(ctx, outwardTimeout) // the system itself tries for two minutes
+			conn, err := host.Network.Dial(soon, address)
+			cancel()
+			if err != nil {
+				continue
+			}
+			own, _, err := net.SplitHostPort(conn.LocalAddr().String())
+			if closed := conn.Close(); err != nil || closed != nil {
+				return "", errors.Join(err, closed)
+			}
+			return net.JoinHostPort(own, port), nil
+		}
+		if err := node.Wait(ctx, host.Clock, keyringPause); err != nil {
+			return "", err
+		}
+	}
+}
