@@ -121,10 +121,20 @@ func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admis
 		s.cfg.Network.RefreshKeys(ctx) // the host comes back at once
 		return &secure.Admission{Verdict: secure.Admitted, Known: *s.Known(0)}
 	case catalog.KeyRevoked:
-		return &secure.Admission{Verdict: secure.NeedsNewKey, Reason: result.Detail}
+		return &secure.Admission{Verdict: secure.NeedsNewKey, Reason: result.Detail, Removed: s.removedDirectory(a.ID)}
 	default:
 		return &secure.Admission{Verdict: secure.Declined, Reason: result.Detail}
 	}
+}
+
+// removedDirectory returns secure.Admission.Removed for a host.
+func (s *Server) removedDirectory(id string) (number uint64) {
+	s.machine.read(func(c *catalog.Catalog) {
+		if decided := c.HostState(id); decided.State == catalog.Removed && c.Level >= feature.RemovedDirectories {
+			number = decided.Incarnation
+		}
+	})
+	return number
 }
 
 // checkToken completes the record of a host with a token, unless there is no invitation for it.

@@ -84,6 +84,10 @@ func (p *placementState) memberStep(ctx context.Context) placement.Step {
 		cell := s.cell(&v, s.host.Clock.Now())
 		cell.Alone = &heard[0]
 		p.note(cell, now)
+		// A removed newcomer loses its copy at once, also if it has been invited again.
+		s.machine.read(func(c *catalog.Catalog) {
+			maps.DeleteFunc(keys, func(id, _ string) bool { return c.HostState(id).State == catalog.Removed })
+		})
 		return cell.GrowCatalog(keys, heard)
 	}
 	cell, staying := catalogCell(keys, heard)

@@ -79,14 +79,20 @@ type Admission struct {
 	Reason  string
 	// Known has all keys if the host is admitted. If the verdict is Undecided, it has at most the pins of the leader.
 	Known Known
+	// Removed may come with NeedsNewKey. It is the number of the data directory with which the host was removed from
+	// the cluster, or 0 (feature.RemovedDirectories). The cluster never accepts that directory again.
+	Removed uint64
 }
 
 // Fields implements msgpack.Record.
 func (a *Admission) Fields(f *msgpack.Fields) {
-	f.Begin(3)
+	later := f.Begin(3, a.Removed != 0)
 	msgpack.Number(f, &a.Verdict, uint64(NeedsNewKey))
 	f.Cut(&a.Reason, textBytesMax)
 	f.Record(&a.Known)
+	if later > 0 {
+		f.Uint64(&a.Removed)
+	}
 }
 
 // Admit lets unknown hosts ask this host to join the cluster. decide may be called concurrently, and its context
@@ -128,6 +134,19 @@ func (n *Network) answer(ctx context.Context, conn *tls.Conn) error {
 // ErrKeyRevoked means that a host needs another key to join.
 var ErrKeyRevoked = errors.New("the key of this host was revoked")
 
+// RevokedError is the ErrKeyRevoked of Join. The token was not used.
+type RevokedError struct {
+	Reason string
+	// Removed is Admission.Removed.
+	Removed uint64
+}
+
+// Error gives the reason of the metadata host.
+func (e *RevokedError) Error() string { return ErrKeyRevoked.Error() + ": " + e.Reason }
+
+// Unwrap returns ErrKeyRevoked.
+func (e *RevokedError) Unwrap() error { return ErrKeyRevoked }
+
 // Join asks the token's metadata hosts to accept key, until one has decided or ctx is done. It returns the keys that
 // the cluster accepts. Join is idempotent for the same host and key, because the response may have been lost.
 //
@@ -159,7 +178,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 			case admission.Verdict == Declined:
 				return nil, errors.New(admission.Reason)
 			case admission.Verdict == NeedsNewKey:
-				return nil, fmt.Errorf("%w: %s", ErrKeyRevoked, admission.Reason)
+				return nil, &RevokedError{Reason: admission.Reason, Removed: admission.Removed}
 			default:
 				reason = fmt.Errorf("%s: %s", m.Address, admission.Reason)
 				hosts = append(hosts, namedBy.add(m, atOtherAddresses(admission.Known.Pins, hosts), token.Metadata)...)

@@ -47,6 +47,7 @@ func (f *KeyFlags) Open(g *Global, host node.Host, self rpc.Peer, address string
 	case f.PlainCluster:
 		return nil, nil
 	}
+	data := host.Disk
 	host, store, err := f.place(g, host)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (f *KeyFlags) Open(g *Global, host node.Host, self rpc.Peer, address string
 		)
 	}
 	if f.Join != "" || f.HostCertificate != "" {
-		if key, known, err = f.join(g, host, store, key, known, self, address); err != nil {
+		if key, known, err = f.join(g, host, data, store, key, known, self, address); err != nil {
 			return nil, fmt.Errorf("join the cluster: %w", err)
 		}
 	}
@@ -122,8 +123,8 @@ func (f *KeyFlags) keyName() string {
 }
 
 // join lets a host join with its token, unless it has done so. A host whose key was revoked gets another one.
-func (f *KeyFlags) join(g *Global, host node.Host, store secure.Store, key *secure.Key, known *secure.Known,
-	self rpc.Peer, address string) (*secure.Key, *secure.Known, error) {
+func (f *KeyFlags) join(g *Global, host node.Host, data node.Disk, store secure.Store, key *secure.Key,
+	known *secure.Known, self rpc.Peer, address string) (*secure.Key, *secure.Known, error) {
 	token, err := f.token(g, self, address)
 	if err != nil {
 		return nil, nil, err
@@ -150,7 +151,12 @@ func (f *KeyFlags) join(g *Global, host node.Host, store secure.Store, key *secu
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), joinPatience)
 	defer cancel()
 	joined, err := secure.Join(ctx, host, key, token)
-	if errors.Is(err, secure.ErrKeyRevoked) {
+	if revoked := new(secure.RevokedError); errors.As(err, &revoked) {
+		if isDirectory(data, revoked.Removed) {
+			return nil, nil, Misconfigured("host %s was removed from the cluster with this data directory, which cannot "+
+				"be used again. The token was not used: start with it on an empty data directory. If the host was given up, "+
+				"keep the old one, because chasqui export reads its messages", token.ID)
+		}
 		if key, err = secure.MakeKey(host, f.keyName()); err != nil {
 			return nil, nil, err
 		}
@@ -171,6 +177,19 @@ func (f *KeyFlags) join(g *Global, host node.Host, store secure.Store, key *secu
 		host.Log.Info("joined the cluster", "role", token.Role)
 	}
 	return key, joined, store.Save(joined)
+}
+
+// isDirectory reports whether a data directory has an incarnation with this number. data is nil if a role has none.
+func isDirectory(data node.Disk, number uint64) bool {
+	if data == nil || number == 0 {
+		return false
+	}
+	owner, err := identity.Owner(data)
+	if err != nil {
+		return false // the directory was claimed before, so this does not happen; the registration checks it again
+	}
+	own, err := owner.Number()
+	return err == nil && own == number
 }
 
 // anotherToken says how the owner of a token that was declined gets another one.

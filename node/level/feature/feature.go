@@ -226,4 +226,6 @@ const (
 const (
 	// PushBatchSize lets a queue limit the number of records in one push. Earlier frontends would push up to ten.
 	PushBatchSize = 12
+	// RemovedDirectories tells a host that joins again which of its data directories was removed from the cluster.
+	RemovedDirectories = 12
 )
