@@ -120,6 +120,18 @@ func Parse(text string) (*Keyring, error) {
 	return k, nil
 }
 
+// SharesKeyWith reports whether two keyrings have a key in common.
+func (k *Keyring) SharesKeyWith(other *Keyring) bool {
+	for _, own := range k.keys {
+		for _, theirs := range other.keys {
+			if hmac.Equal(own[:], theirs[:]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Derive returns secrets for another purpose, one for each key. The first key's comes first. They tell nothing about
 // the keyring.
 func (k *Keyring) Derive(purpose string) [][]byte {

@@ -1,34 +1,11 @@
 package secure
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
-	"chasqui/node"
 	"chasqui/node/identity"
 )
-
-// ReadPeers returns the founders that the host of a data folder has confirmed, and the pins that it has learned from
-// the cluster. If only the latter cannot be read, it returns the founders with the error.
-func ReadPeers(disk node.Disk) (founders, known []Pin, err error) {
-	if founders, err = loadFounders(disk, foundersName); errors.Is(err, fs.ErrNotExist) {
-		founders, err = loadFounders(disk, foundingName)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, err
-	}
-	store := Store{Disk: disk, Name: identity.KeyName + identity.KnownSuffix}
-	switch stored, err := store.Load(); {
-	case errors.Is(err, fs.ErrNotExist):
-		return founders, nil, nil
-	case err != nil:
-		return founders, nil, fmt.Errorf("%s: %w", store.Name, err)
-	default:
-		return founders, stored.Pins, nil
-	}
-}
 
 // FoundAlone makes this host the only founder of its cluster, or gives that founder a new address. The fingerprint of
 // self need not be set. After an error the network has the address too, but the disk may not.

@@ -100,11 +100,6 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 	return network, nil
 }
 
-// adviseCopy says how to replace a file of public keys. A rejoin would not help, because it keeps these files.
-func adviseCopy(err error, name string) error {
-	return fmt.Errorf("%w. If the file is damaged, copy %s from another of the first three machines", err, name)
-}
-
 // Found makes the network take part in founding a cluster, and respond to the other founders. hosts are the founders
 // without their fingerprints, and self is the index of this one. secret is the token's secret; it may be nil if the
 // host has confirmed before. shared is a file that the first host has, and that all others but a tiebreaker get.

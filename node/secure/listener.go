@@ -195,5 +195,6 @@ func (l *listener) refused(raw net.Conn, err error) {
 	if errors.As(err, &stranger) && !stranger.revoked {
 		from, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
 		l.network.host.Problems.Note(health.KeyRefused, "", "a host at "+from+" was refused: "+stranger.Error())
+		l.network.reportStranger(Stranger{IP: from, Fingerprint: stranger.key})
 	}
 }

@@ -25,19 +25,20 @@ type Network struct {
 	saving  sync.Mutex  // held while the store is written; taken before mu
 	unsaved atomic.Bool // the last write of the store failed
 
-	mu            sync.Mutex    // guards all below
-	file          []Pin         // configured pins; see SetPins
-	known         Known         // pins and revocations from the metadata service
-	store         Store         // persists known; zero if it is not persisted
-	unknownPeerAt time.Time     // when the metadata service was last asked about an unknown peer
-	answered      chan struct{} // closed when that lookup has finished
-	ask           func(ctx context.Context, after uint64) (*Known, error)
-	pins          map[string][]Pin                            // file and known, minus revoked keys, by fingerprint
-	conns         map[*conn]bool                              // open connections
-	own           *listener                                   // this host's listener; nil if it has none
-	admit         func(context.Context, Applicant) *Admission // nil if hosts cannot join here
-	founding      *Founding                                   // nil if the host has founded no cluster
-	receive       func(context.Context, net.Conn)             // serves forwarded clients; nil if there is no handler
+	mu             sync.Mutex    // guards all below
+	file           []Pin         // configured pins; see SetPins
+	known          Known         // pins and revocations from the metadata service
+	store          Store         // persists known; zero if it is not persisted
+	unknownPeerAt  time.Time     // when the metadata service was last asked about an unknown peer
+	answered       chan struct{} // closed when that lookup has finished
+	ask            func(ctx context.Context, after uint64) (*Known, error)
+	pins           map[string][]Pin                            // file and known, minus revoked keys, by fingerprint
+	conns          map[*conn]bool                              // open connections
+	own            *listener                                   // this host's listener; nil if it has none
+	admit          func(context.Context, Applicant) *Admission // nil if hosts cannot join here
+	founding       *Founding                                   // nil if the host has founded no cluster
+	noticeStranger func(Stranger)                              // nil if rejected peers are only reported as a problem
+	receive        func(context.Context, net.Conn)             // serves forwarded clients; nil if there is no handler
 }
 
 var (

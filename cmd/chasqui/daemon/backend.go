@@ -43,7 +43,19 @@ type BackendCommand struct {
 
 // Validate is called with the command line.
 func (c *BackendCommand) Validate() error {
-	return cmp.Or(c.backlogFlags.Validate(), c.replicaFlags.Validate())
+	return cmp.Or(validateMaxMemory(c.MaxMemory), c.backlogFlags.Validate(), c.replicaFlags.Validate())
+}
+
+// memoryMiBMax keeps the limits that follow from --max-memory within an int64 of bytes.
+const memoryMiBMax = 1 << 42
+
+// validateMaxMemory rejects a --max-memory that is no amount of memory. mib is nil if the flag is not given.
+func validateMaxMemory(mib *int64) error {
+	if mib != nil && (*mib < 0 || *mib > memoryMiBMax) {
+		return fmt.Errorf("--max-memory %d: give a size such as 4GiB, or 0 for no limit. A number without a unit counts MiB",
+			*mib)
+	}
+	return nil
 }
 
 // Help is shown by chasqui backend --help.
@@ -132,6 +144,10 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 	memory := usualMemory(p.host)
 	if c.MaxMemory != nil {
 		memory = *c.MaxMemory
+	}
+	if machine := p.host.MemoryMax >> 20; machine > 0 && memory > machine {
+		p.host.Log.Warn("--max-memory is above the memory of this machine, so the kernel may kill the host before it "+
+			"throttles senders. A number without a unit counts MiB", "max_memory_mib", memory, "machine_mib", machine)
 	}
 	limits.MaxStateBytes = memory << 20
 	if memory > 0 {

@@ -44,7 +44,8 @@ type MetadataCommand struct {
 	// cell is the one that the host manages, and installation has the addresses of the metadata hosts, if it is a manager.
 	cell         string
 	installation []cli.Address
-	// beganAlone and hasPeers are those of allRoles.
+	// beganAlone is true for a machine that has founded the cluster by itself. hasPeers then says whether other hosts
+	// had joined when it started.
 	beganAlone, hasPeers bool
 	// invited is set for one of the Members that has joined with a token. It ends when the host stops.
 	invited context.Context

@@ -17,7 +17,7 @@ func (m *allRoles) startBalancer() error {
 	_, port, _ := net.SplitHostPort(m.Cluster)
 	role.host.Network = p.network.ForClients(port)
 	command := BalancerCommand{
-		ID: m.id, Control: m.address(m.name), Zone: m.Zone, Metadata: m.metadataHosts(),
+		ID: m.plan.ID, Control: m.ownAddress(), Zone: m.Zone, Metadata: m.metadataHosts(),
 		Frontends: []cli.Address{cli.Address(m.entrance())}, TLS: m.Certificate != "", CheckInterval: defaults.CheckInterval,
 		CheckTimeout: defaults.CheckTimeout, PingInterval: defaults.PingInterval, PingTimeout: defaults.PingTimeout,
 		IdleTimeout: defaults.IdleTimeout, proxyFlags: m.proxyFlags, own: m.balancersReach(),

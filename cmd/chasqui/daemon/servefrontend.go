@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -24,44 +23,6 @@ import (
 	"chasqui/node/rpc"
 )
 
-// endpoint returns the URL that clients use.
-func (m *allRoles) endpoint() string {
-	return m.apiFlags.endpoint(m.commandsReach(), m.Certificate != "")
-}
-
-// commandsReach returns the address of this host for clients on its machine. No DNS may know the host name of a single
-// machine.
-func (m *allRoles) commandsReach() string {
-	if m.Alone && m.Self == "" && m.Certificate == "" && !m.listensOnName() {
-		return cli.LocalAddress(m.Listen)
-	}
-	return m.clientsReach()
-}
-
-// clientsReach returns the address of this host for clients.
-func (m *allRoles) clientsReach() string {
-	if m.Tiebreaker {
-		return m.frontendElsewhere()
-	}
-	given, port, _ := net.SplitHostPort(m.Listen)
-	return net.JoinHostPort(cmp.Or(given, m.name), port)
-}
-
-// balancersReach returns the address of the frontend for the balancers of other hosts. They believe it only if it has
-// the name under which they know this host.
-func (m *allRoles) balancersReach() string {
-	_, port, _ := net.SplitHostPort(m.Listen)
-	return net.JoinHostPort(m.name, port)
-}
-
-// entrance is the socket by which balancers reach what serves clients on this host.
-func (m *allRoles) entrance() string {
-	if m.Certificate != "" {
-		return localcluster.Socket(m.Data, tlsHost)
-	}
-	return localcluster.Socket(m.Data, frontendHost)
-}
-
 func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyring) (*role, error) {
 	p := m.process
 	listen, err := m.clientAddresses(ctx)
@@ -78,7 +39,7 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 		listen = nil
 	}
 	frontend := FrontendCommand{
-		ID: m.id, Zone: m.Zone, Listen: append(listen, localcluster.Socket(m.Data, frontendHost)),
+		ID: m.plan.ID, Zone: m.Zone, Listen: append(listen, localcluster.Socket(m.Data, frontendHost)),
 		Advertise: cli.Address(m.balancersReach()), Metadata: m.metadataHosts(), RequestTimeout: 5 * time.Second,
 		Endpoint: m.endpoint(), apiFlags: m.apiFlags, proxyFlags: m.proxyFlags,
 	}
@@ -113,7 +74,7 @@ func (m *allRoles) startTLS(listen []string) error {
 		Name: tlsHost, Path: executable, LogFile: logFile, Env: append(cli.NoSettings(), "NOTIFY_SOCKET="),
 		Args: append([]string{
 			"--log-level=" + m.global.LogLevel.String(), "--log-format=" + cmp.Or(string(m.global.LogFormat),
-				string(node.LogText)), tlsHost, "--id=" + m.id, "--listen=" + strings.Join(append(listen, m.entrance()), ","),
+				string(node.LogText)), tlsHost, "--id=" + m.plan.ID, "--listen=" + strings.Join(append(listen, m.entrance()), ","),
 			"--frontend=" + localcluster.Socket(m.Data, frontendHost),
 			"--control=" + control, "--admin=" + admin, "--plain-cluster",
 			"--certificate=" + m.Certificate, "--certificate-key=" + m.CertificateKey,
@@ -176,62 +137,6 @@ func addCertificate(host node.Host, page *metrics.Page, admin string) {
 		name, _, _ := strings.Cut(series, "{")
 		if value, err := strconv.ParseFloat(number, 64); err == nil && strings.HasPrefix(name, certificateMetrics) {
 			page.Add(name, value, "clients")
-		}
-	}
-}
-
-// clientAddresses returns where clients are served. That must not be all addresses: the balancer beside the frontend
-// has others for the same port. But a host that began alone keeps all addresses, because its clients may use any.
-func (m *allRoles) clientAddresses(ctx context.Context) ([]string, error) {
-	if given, _, _ := net.SplitHostPort(m.Listen); given != "" || m.listensOnName() {
-		return []string{m.clientsReach()}, nil
-	}
-	if m.beganAlone {
-		return []string{m.Listen}, nil
-	}
-	own, err := m.outwardAddress(ctx)
-	if err != nil {
-		return nil, err
-	}
-	m.followAddress(own)
-	addresses := []string{own}
-	listener, err := m.process.host.Network.Listen(m.clientsReach())
-	if err != nil {
-		return addresses, nil // its name leads elsewhere, perhaps to a router
-	}
-	if cli.IsLoopback(listener.Addr().String()) { // on the machine itself, where programs use the name too
-		addresses = append(addresses, m.clientsReach())
-	}
-	return addresses, listener.Close()
-}
-
-// outwardTimeout is how long one host may take to answer when this one looks for its own address.
-const outwardTimeout = time.Second
-
-// outwardAddress returns the address by which this host reaches another one, with the port for clients.
-func (m *allRoles) outwardAddress(ctx context.Context) (string, error) {
-	_, port, _ := net.SplitHostPort(m.Listen)
-	host := m.process.host
-	for {
-		// The hosts of --hosts may all have been replaced.
-		for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
-			if address == m.address(m.name) {
-				continue
-			}
-			soon, cancel := context.WithTimeout(ctx, outwardTimeout) // the system itself tries for two minutes
-			conn, err := host.Network.Dial(soon, address)
-			cancel()
-			if err != nil {
-				continue
-			}
-			own, _, err := net.SplitHostPort(conn.LocalAddr().String())
-			if closed := conn.Close(); err != nil || closed != nil {
-				return "", errors.Join(err, closed)
-			}
-			return net.JoinHostPort(own, port), nil
-		}
-		if err := node.Wait(ctx, host.Clock, keyringPause); err != nil {
-			return "", err
 		}
 	}
 }

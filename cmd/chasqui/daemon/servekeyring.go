@@ -24,7 +24,7 @@ import (
 func (m *allRoles) keyringMaker(host node.Host) (func() error, error) {
 	var given *encryption.Keyring
 	_, err := encryption.Load(host.Disk, keyringFile)
-	if errors.Is(err, fs.ErrNotExist) && m.place == 0 && m.Keyring != "" { // a wrong --keyring fails at once
+	if errors.Is(err, fs.ErrNotExist) && m.plan.Position() == 0 && m.Keyring != "" { // a wrong --keyring fails at once
 		if given, err = accounts.LoadKeyring(m.global, m.Keyring); err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func (m *allRoles) fetchKeyring(ctx context.Context) (*encryption.Keyring, error
 	var silent []string
 	for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
 		name, _, _ := net.SplitHostPort(address)
-		if name == m.name {
+		if name == m.plan.Name {
 			continue
 		}
 		keyring, err := encryption.Fetch(ctx, m.process.client, address)

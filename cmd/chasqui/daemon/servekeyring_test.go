@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/cmd/chasqui/lifecycle"
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/nodetest"
@@ -38,9 +39,11 @@ func TestAKeyringThatIsPutBackIsNoticed(t *testing.T) {
 		defer client.Close()
 		key, err := secure.MakeKey(host, "key")
 		require.NoError(t, err)
+		a := lifecycle.Host{ID: "a", Name: "a"}
 		m := &allRoles{
-			ServeCommand: &ServeCommand{Data: data, Hosts: []string{"a", "b", "c"}, Cluster: ":9350"}, id: "a",
-			name: "a", process: &process{host: host, client: client, network: secure.New(host, key, nil)},
+			ServeCommand: &ServeCommand{Data: data, Hosts: []string{"a", "b", "c"}, Cluster: ":9350"},
+			plan:         &lifecycle.Plan{Host: a, Founders: []lifecycle.Host{a, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}}},
+			process:      &process{host: host, client: client, network: secure.New(host, key, nil)},
 		}
 		found := make(chan error, 1)
 		go func() {

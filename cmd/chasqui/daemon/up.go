@@ -58,7 +58,8 @@ func (c *UpCommand) Validate() error {
 	if strings.HasSuffix(c.Listen, ":0") {
 		return fmt.Errorf("--listen %s: name a port, because both balancers must have the same one", c.Listen)
 	}
-	return cmp.Or(c.apiFlags.Validate(), c.certificateFlags.Validate(), c.proxyFlags.Validate(), c.catalogFlags.Validate())
+	return cmp.Or(c.apiFlags.Validate(), c.certificateFlags.Validate(), c.proxyFlags.Validate(), c.catalogFlags.Validate(),
+		validateMaxMemory(c.MaxMemory))
 }
 
 // Run runs a local cluster until it is told to stop.

@@ -1,0 +1,109 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/lifecycle"
+	"chasqui/node"
+	"chasqui/node/health"
+)
+
+// How a machine of "chasqui serve" reports its health, and announces that it is ready.
+
+// judge reports whether all roles are well, and what each says. If some are not, only they say why.
+func (m *allRoles) judge(ask func(r *role) (bool, string)) (well bool, detail string) {
+	p := m.process
+	roles := p.running()[1:] // the first one speaks for all, and asks here
+	if len(roles) == 0 {
+		if m.plan.State == lifecycle.Founding && !m.founding.Done() {
+			waits := "founds the cluster, and waits for " + cmp.Or(m.founding.WaitingFor(), "the others")
+			p.host.Problems.Note(health.Founding, "", waits)
+			return false, waits
+		}
+		return false, "starts"
+	}
+	var details, reasons []string
+	for _, r := range roles {
+		able, says := ask(r)
+		details = append(details, r.name+": "+says)
+		if !able {
+			reasons = append(reasons, r.name+": "+says)
+		}
+	}
+	if !slices.ContainsFunc(roles, func(r *role) bool { return r.name == m.lastRole() }) {
+		return false, strings.Join(append(details, "the others start"), "; ")
+	}
+	if len(reasons) > 0 {
+		return false, strings.Join(reasons, "; ")
+	}
+	return true, strings.Join(details, "; ")
+}
+
+// lastRole returns the role that starts last.
+func (m *allRoles) lastRole() string {
+	if m.Tiebreaker {
+		return backendHost
+	}
+	return balancerHost
+}
+
+// readyPause is the time between two looks whether all roles are well.
+const readyPause = 250 * time.Millisecond
+
+// tell says how to use the cluster as soon as it works. Commands on this machine then find it by themselves.
+func (m *allRoles) tell(ctx context.Context) error {
+	p := m.process
+	for {
+		if well, _ := m.judge(func(r *role) (bool, string) { return r.health(ctx) }); well {
+			break
+		}
+		if err := node.Wait(ctx, p.host.Clock, readyPause); err != nil {
+			return err
+		}
+	}
+	if err := m.awaitCell(ctx); err != nil {
+		return err
+	}
+	contexts, err := m.global.OpenContexts(true)
+	if err == nil {
+		err = contexts.Save(cli.LocalContext, m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data))
+	}
+	if err != nil {
+		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
+	}
+	if m.Tiebreaker {
+		_, err := fmt.Fprintln(m.global.Stdout, "chasqui is ready as a tiebreaker. Clients use the other machines")
+		return err
+	}
+	next, where := "", " on one of the first three hosts"
+	if m.plan.State == lifecycle.FoundingAlone {
+		next, where = m.describeNewAlone(), ""
+	}
+	if m.Auth == "on" && m.plan.State.Founds() {
+		next += "Make the first access key" + where + ": " + os.Args[0] + " key create --root --data " +
+			cli.Quote(m.Data) + "\n"
+	}
+	// the link of that command logs a user in, so it must not be in the log of a service
+	if admin := p.admin.Address(); admin != "" {
+		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
+			cli.Quote(filepath.Join(m.Data, keyringFile)) +
+			" --admin " + admin + "\n"
+	}
+	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)
+	return err
+}
+
+// describeNewAlone returns what the operator of a new single machine must know.
+func (m *allRoles) describeNewAlone() string {
+	return "This is a new cluster with one copy of its data. Backups cannot be read without its keyring, so keep a copy " +
+		"elsewhere: " + os.Args[0] + " keyring export " + cli.Quote(filepath.Join(m.Data, keyringFile)) +
+		" COPY --passphrase FILE\n"
+}

@@ -1,0 +1,137 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"chasqui/cmd/chasqui/commands/hosts"
+	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
+	"chasqui/node/secure"
+)
+
+// Settings are the flags of "chasqui serve" that concern its lifecycle, and two facts about the machine.
+type Settings struct {
+	Data, Self, Cluster, Cell, Zone string
+	Hosts                           []string
+	Alone, Tiebreaker, Rejoin       bool
+	Shards, FoundLevel              int
+	// Join is the text of a token, or "".
+	Join string
+
+	// Hostname is the name of the machine, or "" if it is unknown.
+	Hostname string
+	// OwnHosts are those of Hosts that have an address of this machine. Decide reads them only if NeedsOwnHosts is true.
+	OwnHosts []string
+}
+
+// Address returns where the host with a name listens for other hosts. The port is the same on all hosts.
+func (s *Settings) Address(name string) string {
+	_, port, _ := net.SplitHostPort(s.Cluster) // Validate has checked it
+	return net.JoinHostPort(name, port)
+}
+
+// Validate returns an error if the flags contradict each other, whatever the data directory holds.
+func (s *Settings) Validate() error {
+	if err := s.validateTiebreaker(); err != nil {
+		return err
+	}
+	validateMode := s.validateHosts
+	if s.Alone {
+		validateMode = s.validateAlone
+	}
+	if err := validateMode(); err != nil {
+		return err
+	}
+	if _, _, err := s.parseCell(); err != nil {
+		return err
+	}
+	if _, _, err := net.SplitHostPort(s.Cluster); err != nil {
+		return fmt.Errorf("--cluster %s: %w", s.Cluster, err)
+	}
+	return nil
+}
+
+func (s *Settings) validateTiebreaker() error {
+	switch {
+	case !s.Tiebreaker:
+		return nil
+	case s.Alone:
+		return errors.New("--tiebreaker excludes --alone: a tiebreaker serves no clients, and needs two other machines")
+	case s.Cell != "":
+		return errors.New("--tiebreaker excludes --cell: a tiebreaker is a metadata host, and belongs to the first cell")
+	case s.Zone == "" || s.Zone == "local":
+		return errors.New("--tiebreaker needs --zone with the name of its site, which is neither of the data centers")
+	}
+	return nil
+}
+
+func (s *Settings) validateHosts() error {
+	switch {
+	case len(s.Hosts) == 0 && s.Join != "":
+		return errors.New("--join needs --hosts with the first three machines. If one machine grows to three, these are " +
+			"that machine and the two new ones")
+	case len(s.Hosts) == 0:
+		return errors.New("give --hosts with the first three machines of the cluster, or --alone for a single machine")
+	case len(s.Hosts) != hosts.Founders:
+		return fmt.Errorf("--hosts %s: name the first three hosts, also on those that are added later", s.hostList())
+	}
+	return nil
+}
+
+func (s *Settings) validateAlone() error {
+	switch {
+	case len(s.Hosts) > 0:
+		return errors.New("--alone excludes --hosts: keep --alone for a single machine, or --hosts for three and more")
+	case s.Join != "":
+		return errors.New("--alone excludes --join: a single machine needs no token, and a machine that joins a " +
+			"cluster needs --hosts instead of --alone")
+	case s.FoundLevel != 0 && s.FoundLevel < feature.Newcomers:
+		return fmt.Errorf("--found-level %d: --alone needs level %d", s.FoundLevel, feature.Newcomers)
+	}
+	return s.validateFirstMachine()
+}
+
+// validateFirstMachine rejects the flags that a machine never has if it began alone.
+func (s *Settings) validateFirstMachine() error {
+	switch {
+	case s.Cell != "":
+		return errors.New("--cell: a machine that begins with --alone belongs to the first cell")
+	case s.Shards > 0:
+		return errors.New("--shards: a cluster that begins with --alone has no shards, because it could not grow")
+	}
+	return nil
+}
+
+func (s *Settings) hostList() string { return strings.Join(s.Hosts, ",") }
+
+// parseCell returns the name of a further cell and its first three machines. Both are empty without --cell.
+func (s *Settings) parseCell() (id string, managers []string, err error) {
+	if s.Cell == "" {
+		return "", nil, nil
+	}
+	id, names, _ := strings.Cut(s.Cell, "=")
+	managers = strings.Split(names, ",")
+	if id == "" || slices.Contains(managers, "") || len(managers) != hosts.Founders {
+		return "", nil, fmt.Errorf("--cell %s: give its name and its first three machines, such as cell-2=D,E,F", s.Cell)
+	}
+	if id == catalog.FirstCell {
+		return "", nil, fmt.Errorf("--cell %s: this is the cell of --hosts; choose another name", s.Cell)
+	}
+	return id, managers, nil
+}
+
+// Token returns the token of --join, or nil if there is none.
+func (s *Settings) Token() (*secure.Token, error) {
+	if s.Join == "" {
+		return nil, nil
+	}
+	token, err := secure.ParseToken(s.Join)
+	if err != nil {
+		return nil, fmt.Errorf("--join: %w", err)
+	}
+	return token, nil
+}
