@@ -20,6 +20,8 @@ var releasedCodes = [...][]Code{
 	9: {CellIncomplete, ClientDenied, ClientKeyRefused, ClientRefused, ClientThrottled, DeliveryFails,
 		DeliveryWaits, HostRevoked, IssuerUnreadable, RestoreUnfinished, SecretLost},
 	10: {AddressLost, CapReached, CatalogRewound, LinkBroken, PolicyOutdated},
+	11: {AloneOutdated, BackupFails, CapNear, CopyIncomplete, DeliveryMoved, HostRestarts, LayoutUnsafe, LimitAhead,
+		LogStalled, NameUnresolved, ReadsFail, SendsDeduplicated, SubscriptionFull, TopicUnheard, WebhookRefused},
 }
 
 // Level returns the lowest level of a program that knows the code.
