@@ -5,7 +5,22 @@ import (
 	"fmt"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/msgpack"
 )
+
+// BackupDestination is a report about a destination of backups, as a Status has it.
+type BackupDestination struct {
+	catalog.BackupReport
+	// Watched is true if a running host keeps the report up to date.
+	Watched bool
+}
+
+// Fields implements msgpack.Record.
+func (d *BackupDestination) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Record(&d.BackupReport)
+	f.Bool(&d.Watched)
+}
 
 // Backups returns the catalog's records of backups. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) Backups(ctx context.Context) (*catalog.Backups, error) {

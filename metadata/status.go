@@ -41,8 +41,10 @@ type Status struct {
 	// Cells are the cells, if there are several. A metadata host describes Backends and Slots of the first one, and
 	// Client.Status adds the others.
 	Cells []CellStatus
-	// BackupMs is when the latest complete backup began, in ms since 1970. It is 0 if there is none.
+	// BackupMs is when the newest restorable backup began, in ms since 1970. It is 0 if there is none.
 	BackupMs int64
+	// BackupDestinations has the current reports about the destinations of dated backups.
+	BackupDestinations []BackupDestination
 }
 
 // BackendsMax is the largest number of Status.Backends. It has room for all registered hosts, and for twice as many
@@ -141,7 +143,8 @@ func (s *Status) Disagreement() string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	later := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0 && f.ReaderKnows(feature.CatalogBackups))
+	later := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0 && f.ReaderKnows(feature.CatalogBackups),
+		len(s.BackupDestinations) > 0 && f.ReaderKnows(feature.BackupReports))
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
@@ -160,6 +163,9 @@ func (s *Status) Fields(f *msgpack.Fields) {
 	}
 	if later > 1 {
 		f.Int64(&s.BackupMs)
+	}
+	if later > 2 {
+		msgpack.Records(f, &s.BackupDestinations, catalog.BackupReportsMax)
 	}
 }
 

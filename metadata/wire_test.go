@@ -82,6 +82,8 @@ func TestRecords(t *testing.T) {
 		{&EdgeResponse{Leads: true, Frontends: 2, Shares: Demands{{Account: "1", Amount: 0.5}}}, new(EdgeResponse)},
 		{&status, new(Status)},
 		{&Status{AnsweredBy: "m", BackupMs: 5}, new(Status)},
+		{&Status{AnsweredBy: "m", BackupDestinations: []BackupDestination{{Watched: true,
+			BackupReport: catalog.BackupReport{Destination: "/b", Machine: "a", Backup: 1, SeenMs: 2}}}}, new(Status)},
 		{&catalog.Host{ID: "a", Incarnation: 1, Address: "b", Zone: "c"}, new(catalog.Host)},
 		{&catalog.Host{ID: "a", Incarnation: 1, Address: "b", Zone: "c", RejoinMs: 5}, new(catalog.Host)},
 	} {

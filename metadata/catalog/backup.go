@@ -134,7 +134,8 @@ func (q *Queue) withResumedURLs(patch *Patch) *Queue {
 
 // Backups is what the catalog remembers of backups.
 type Backups struct {
-	// LatestMs is when the latest complete backup began, in replicated time. It is 0 if there is none.
+	// LatestMs is when the latest complete backup began, in replicated time. It is 0 if there is none. Each report
+	// replaces it by what the destinations hold.
 	LatestMs int64
 	// Restored is the id of the backup that was restored here, or 0, and RestoredMs when that began.
 	Restored   uint64
@@ -146,6 +147,14 @@ type Backups struct {
 	// Unfinished says that queues of this backup may be closed.
 	Unfinished bool
 	Turns      BackupTurns
+	// Written has the latest backups of this cluster, and Reports what machines have found in their destinations. Both
+	// begin with the newest entry (feature.BackupReports).
+	Written []WrittenBackup
+	Reports []BackupReport
+}
+
+func (b *Backups) isEmpty() bool {
+	return b.LatestMs == 0 && b.Restored == 0 && b.Turns.Version == 0 && len(b.Written)+len(b.Reports) == 0
 }
 
 // filledBytesMax is room for the queues of all shards.
@@ -153,7 +162,9 @@ const filledBytesMax = 512 << 10
 
 // Fields implements msgpack.Record.
 func (b *Backups) Fields(f *msgpack.Fields) {
-	later := f.Begin(6, b.Turns.Version != 0 && f.ReaderKnows(feature.DatedBackups))
+	later := f.Begin(6, b.Turns.Version != 0 && f.ReaderKnows(feature.DatedBackups),
+		len(b.Written) > 0 && f.ReaderKnows(feature.BackupReports),
+		len(b.Reports) > 0 && f.ReaderKnows(feature.BackupReports))
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.Restored)
 	f.Int64(&b.RestoredMs)
@@ -162,6 +173,12 @@ func (b *Backups) Fields(f *msgpack.Fields) {
 	f.Bool(&b.Unfinished)
 	if later > 0 {
 		f.Record(&b.Turns)
+	}
+	if later > 1 {
+		msgpack.List(f, &b.Written, writtenBackupsMax, func(f *msgpack.Fields, w *WrittenBackup) { f.Record(w) })
+	}
+	if later > 2 {
+		msgpack.List(f, &b.Reports, BackupReportsMax, func(f *msgpack.Fields, r *BackupReport) { f.Record(r) })
 	}
 }
 
@@ -181,6 +198,12 @@ const (
 	// TurnHeld begins or renews the turn whose id is BackupNote.Backup, and TurnEnded ends it.
 	TurnHeld
 	TurnEnded
+	// BackupWritten records the ID of a dated backup before it is marked as good.
+	BackupWritten
+	// BackupsInspected records BackupNote.Report.
+	BackupsInspected
+	// SeriesBegun makes the id of the current turn the new BackupTurns.Cluster.
+	SeriesBegun
 )
 
 // NotedIdentitiesMax bounds BackupNote.Identities.
@@ -190,7 +213,7 @@ const NotedIdentitiesMax = 64
 type BackupNote struct {
 	Step   BackupStep
 	Backup uint64
-	// AgeMs is how long ago the backup began (BackupMade).
+	// AgeMs is how long ago the backup began (BackupMade, BackupsInspected).
 	AgeMs int64
 	// Identities are the backup's identities from index From on, with owners before what belongs to them.
 	From       int
@@ -200,12 +223,15 @@ type BackupNote struct {
 	// IfVersion is the BackupTurns.Version at which a turn may begin. Place is recorded unless it is zero.
 	IfVersion uint64
 	Place     BackupPlace
+	// Report is the result of an inspection. Lost says that a backup of the machine's previous report has vanished.
+	Report BackupReport
+	Lost   bool
 }
 
 // Fields implements msgpack.Record.
 func (n *BackupNote) Fields(f *msgpack.Fields) {
-	later := f.Begin(6, n.IfVersion != 0, n.Place != BackupPlace{})
-	msgpack.Number(f, &n.Step, uint64(TurnEnded))
+	later := f.Begin(6, n.IfVersion != 0, n.Place != BackupPlace{}, n.Report != BackupReport{}, n.Lost)
+	msgpack.Number(f, &n.Step, uint64(SeriesBegun))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
 	msgpack.Number(f, &n.From, math.MaxInt32)
@@ -216,6 +242,12 @@ func (n *BackupNote) Fields(f *msgpack.Fields) {
 	}
 	if later > 1 {
 		f.Record(&n.Place)
+	}
+	if later > 2 {
+		f.Record(&n.Report)
+	}
+	if later > 3 {
+		f.Bool(&n.Lost)
 	}
 }
 
@@ -236,10 +268,21 @@ func (n *BackupNote) validate() error {
 func (c *Catalog) noteBackup(n *BackupNote) *Result {
 	b := &c.backups
 	switch {
+	case n.Step == BackupWritten:
+		b.noteWritten(n.Backup)
+		return &Result{}
+	case n.Step == BackupsInspected:
+		b.noteReport(n, c.nowMs)
+		return &Result{}
+	case n.Step == SeriesBegun:
+		return b.beginSeries(n.Backup)
 	case n.Step >= TurnHeld:
 		return b.Turns.note(n)
 	case n.Step == BackupMade:
 		b.LatestMs = max(b.LatestMs, c.nowMs-n.AgeMs)
+		if c.Level >= feature.BackupReports { // the command of an earlier release sends no BackupWritten
+			b.noteWritten(n.Backup)
+		}
 	case n.Step == RestoreBegun:
 		if b.Restored != n.Backup {
 			b.Identities = 0
@@ -247,6 +290,7 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		if c.Level >= feature.DatedBackups {
 			b.LatestMs = 0 // the backups so far lack the restored queues
 		}
+		b.voidReports("its backups are from before the restore into this cluster")
 		b.Restored, b.RestoredMs, b.Filled, b.Unfinished = n.Backup, c.nowMs, nil, true
 	case b.Restored != n.Backup || n.Step == IdentitiesRestored && n.From > b.Identities:
 		return refused(Conflict, "another restoration has begun")

@@ -109,3 +109,40 @@ func TestOneBackupHasTheTurn(t *testing.T) {
 	require.Equal(t, before, c.LastVersion(), "the audit trail has no turns")
 	require.Equal(t, msgpack.Encode(&Backups{}), msgpack.EncodeFor(feature.DatedBackups-1, &known))
 }
+
+func TestTheReportsOfRunningHostsDecideTheAgeOfBackups(t *testing.T) {
+	const nowMs, watchMs = 1_700_000_000_000, 60_000
+	c, apply := restoredCatalog(t)
+	report := func(machine string, backup uint64, ageMs, watchMs int64) {
+		command := &Command{Kind: KindNoteBackup, Note: BackupNote{Step: BackupsInspected, Backup: 1, AgeMs: ageMs,
+			Report: BackupReport{Destination: "/b", Machine: machine, Backup: backup, WatchMs: watchMs}}}
+		require.Equal(t, feature.BackupReports, command.Level())
+		require.Equal(t, OK, apply(command).Code)
+	}
+	restorableMs := func(atMs int64) int64 {
+		known := c.Backups()
+		return known.RestorableMs(atMs)
+	}
+	before := c.LastVersion()
+	report("timer", 7, 10, 0)
+	require.EqualValues(t, nowMs-10, restorableMs(nowMs))
+	report("another timer", 0, 0, 0)
+	require.Zero(t, restorableMs(nowMs), "the latest report about a destination counts")
+	report("a", 8, 30, watchMs)
+	report("b", 0, 0, 3*watchMs)
+	require.EqualValues(t, nowMs-30, restorableMs(nowMs), "a restore on one machine is enough")
+	require.Zero(t, restorableMs(nowMs+2*watchMs), "the report of a host that is down expires")
+	require.Equal(t, before, c.LastVersion(), "the audit trail has no reports")
+	known := c.Backups()
+	require.Equal(t, msgpack.Encode(&Backups{LatestMs: known.LatestMs}), msgpack.EncodeFor(feature.BackupReports-1, &known))
+
+	apply(&Command{Kind: KindNoteBackup, Note: BackupNote{Step: BackupMade, Backup: 9}})
+	require.EqualValues(t, nowMs-30, restorableMs(nowMs), "nobody watches that backup")
+	apply(&Command{Kind: KindNoteBackup, Note: BackupNote{Step: RestoreBegun, Backup: 5}})
+	report("a", 8, 30, watchMs)
+	require.Zero(t, restorableMs(nowMs), "an inspection from before the restore does not count")
+	for i := range 2 * BackupReportsMax {
+		report(string(rune('A'+i)), 0, 0, 0)
+	}
+	require.Len(t, c.Backups().Reports, BackupReportsMax)
+}

@@ -10,7 +10,8 @@ import (
 // BackupTurns lets one dated backup run at a time (backend/backup/turn.go), and records when each place got its latest
 // backup (feature.DatedBackups).
 type BackupTurns struct {
-	// Cluster is the id of the first turn. It names this cluster's backups, and no restore brings it to another cluster.
+	// Cluster is the id of the first turn of the series. It names this cluster's backups, and no restore brings it to
+	// another cluster.
 	Cluster uint64
 	// Holder is the id of the current turn, or 0. Count is the number of turns so far.
 	Holder, Count uint64
@@ -78,5 +79,52 @@ func (t *BackupTurns) note(n *BackupNote) *Result {
 		})...)
 		t.Places = places[:min(len(places), backupPlacesMax)]
 	}
+	return &Result{}
+}
+
+// WrittenBackup is a backup that this cluster has made. A clone of the cluster uses the same serial numbers, so only
+// the ID tells their backups apart.
+type WrittenBackup struct {
+	ID uint64
+	// Count is BackupTurns.Count at that time.
+	Count uint64
+}
+
+// writtenBackupsMax bounds Backups.Written.
+const writtenBackupsMax = 64
+
+// Fields implements msgpack.Record.
+func (w *WrittenBackup) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Uint64(&w.ID)
+	f.Uint64(&w.Count)
+}
+
+// Tracks reports whether Written must have the good backup with a serial number, if this cluster has made it.
+func (b *Backups) Tracks(serial uint64) bool {
+	return len(b.Written) > 0 && serial > b.Written[len(b.Written)-1].Count
+}
+
+// HasWritten reports whether Written has the backup with an ID.
+func (b *Backups) HasWritten(id uint64) bool {
+	return slices.ContainsFunc(b.Written, func(w WrittenBackup) bool { return w.ID == id })
+}
+
+func (b *Backups) noteWritten(id uint64) {
+	if b.HasWritten(id) {
+		return
+	}
+	kept := b.Written[:min(len(b.Written), writtenBackupsMax-1)]
+	b.Written = append([]WrittenBackup{{ID: id, Count: b.Turns.Count}}, kept...) // snapshots share the old list
+}
+
+// beginSeries applies SeriesBegun. The backups so far then count as those of another cluster.
+func (b *Backups) beginSeries(turn uint64) *Result {
+	if b.Turns.Holder != turn {
+		return refused(Conflict, "another backup has taken the turn")
+	}
+	b.Turns.Cluster, b.Turns.Places, b.LatestMs = turn, nil, 0
+	b.Turns.Version++
+	b.voidReports("it has no backup of the new series yet")
 	return &Result{}
 }

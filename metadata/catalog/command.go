@@ -156,6 +156,8 @@ func (c *Command) Level() int {
 		}
 	}
 	switch {
+	case c.Note.Step >= BackupWritten:
+		return feature.BackupReports
 	case c.Note.Step >= TurnHeld:
 		return feature.DatedBackups
 	case c.Change.Second != Replica{}:

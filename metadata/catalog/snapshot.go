@@ -160,7 +160,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	for _, m := range c.Migrations() {
 		f.frame(frameMigration, m)
 	}
-	if c.backups.LatestMs != 0 || c.backups.Restored != 0 || c.backups.Turns.Version != 0 {
+	if !c.backups.isEmpty() {
 		f.frame(frameBackups, &c.backups)
 	}
 	f.frame(frameEnd, (*frameCount)(&f.frames))

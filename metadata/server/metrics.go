@@ -59,8 +59,8 @@ func (s *Server) Metrics(page *metrics.Page) {
 		spare, _ := group.Spare(copies.Nothing)
 		page.Add("chasqui_spare_copies", float64(max(0, spare)), fmt.Sprintf("slot-%d", own.Slots[i].Number))
 	}
-	if v.backups.LatestMs != 0 {
-		page.Add("chasqui_backup_age_seconds", float64(max(0, now.UnixMilli()-v.backups.LatestMs))/1000)
+	if age, known := backupAge(&v.backups, now); known {
+		page.Add("chasqui_backup_age_seconds", age)
 	}
 	for _, cell := range s.cellStatus(now) {
 		page.Add("chasqui_cell_used_ratio", float64(cell.Use.Percent)/100, cell.ID)

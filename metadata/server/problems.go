@@ -23,7 +23,7 @@ func (s *Server) findProblems(now time.Time) []health.Problem {
 	}
 	v := s.view()
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
-		s.cellProblems(now), s.shardProblems(now), s.restarts.problems(now))
+		s.cellProblems(now), s.shardProblems(now), s.restarts.problems(now), backupProblems(&v.backups, now))
 	for _, own := range s.host.Problems.Problems() {
 		if own.Code == health.LinkBroken { // no heartbeat carries the problems of a metadata host
 			problems = append(problems, own)

@@ -37,8 +37,9 @@ func (s *Server) status() *metadata.Status {
 		Edge:           s.edgeStatus(now),
 		VIPs:           v.vips,
 		Problems:       s.problems.Problems(),
-		BackupMs:       v.backups.LatestMs,
+		BackupMs:       v.backups.RestorableMs(now.UnixMilli()),
 	}
+	status.BackupDestinations = backupDestinations(&v.backups, now)
 	fresh := s.recentHeartbeats(&v, now)
 	for slot, its := range v.own() {
 		status.Slots = append(status.Slots, slotStatus(slot, its, v.load[slot], fresh))

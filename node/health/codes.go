@@ -160,8 +160,13 @@ const (
 	StateMismatch Code = "state-mismatch"
 	// GroupStopped: a group of replicas cannot apply an entry of its log, so nothing that it keeps can be used.
 	GroupStopped Code = "group-stopped"
-	// BackupFails: a scheduled backup has failed or is incomplete, or old backups cannot be deleted.
+	// BackupFails: a scheduled backup has failed or is incomplete, a restore from its destination would fail, or old
+	// backups cannot be deleted.
 	BackupFails Code = "backup-fails"
+	// BackupLost: a destination no longer has a backup that it had. The subject is the machine that has noticed it.
+	BackupLost Code = "backup-lost"
+	// BackupSameDisk: a destination is on the file system of the data directory. The subject is the machine.
+	BackupSameDisk Code = "backup-same-disk"
 	// RestoreUnfinished: queues of a backup are closed or missing, because its restoration runs or has failed.
 	RestoreUnfinished Code = "restore-unfinished"
 	// SlotsUnassigned: fewer backend hosts have registered than the cluster needs to begin.
@@ -386,6 +391,11 @@ var kinds = map[Code]kind{
 			"before stay in use for a day. The next attempt follows within a minute."},
 	BackupFails: {severity: Warning, advance: true,
 		remedy: "Remove the cause named above, or correct --backup-to. The host tries again by itself."},
+	BackupLost: {severity: Warning, advance: true, ofSubject: true,
+		remedy: "Check that the destination is mounted, and that nothing else deletes or changes its files. The schedule " +
+			"makes a new backup, but older backups may be lost. This warning stays for a day."},
+	BackupSameDisk: {severity: Warning, advance: true, ofSubject: true,
+		remedy: "Mount the backup disk or file server at the destination, or send the backups to S3."},
 	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
 	SecretLost: {severity: Warning, ofQueue: true, remedy: "Set the secret again, with the command named above."},

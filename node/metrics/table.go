@@ -37,7 +37,7 @@ const (
 	Disks      Roles = "Metadata and backend hosts"
 	Backends   Roles = "Backend hosts"
 	Metadata   Roles = "Metadata hosts, if there are several cells"
-	BackedUp   Roles = "Metadata hosts, after the first backup"
+	BackedUp   Roles = "Metadata hosts, once backups are in use"
 )
 
 // Table has every metric. No client may choose the values of a label.
@@ -134,7 +134,8 @@ var Table = []Metric{
 	{"chasqui_cell_partitions", Gauge, Metadata, []string{"cell"}, "Partitions of queues in a cell"},
 	{"chasqui_cell_silent_seconds", Gauge, Metadata, []string{"cell"}, "Time since the managers of a cell have reported"},
 
-	{"chasqui_backup_age_seconds", Gauge, BackedUp, nil, "Time since the latest complete backup began"},
+	{"chasqui_backup_age_seconds", Gauge, BackedUp, nil,
+		"Time since the newest restorable backup began, or +Inf if the destination has none"},
 
 	{"chasqui_clock_offset_seconds", Gauge, Disks, []string{"peer"}, "How far the clock of another host is ahead"},
 	{"chasqui_journal_sync_duration_seconds", Distribution, Disks, nil, "Time to make a write durable"},

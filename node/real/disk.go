@@ -47,6 +47,9 @@ func openDisk(dir string, create bool) (*disk, error) {
 	return &disk{root: root}, nil
 }
 
+// Close releases the directory, so that its file system can be unmounted. Open files stay usable.
+func (d *disk) Close() error { return d.root.Close() }
+
 // makeFolder makes a folder and those above it, and makes their names durable.
 func makeFolder(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {

@@ -78,6 +78,12 @@ func newHost(g *Global, o real.Options) (node.Host, error) {
 	return host, nil
 }
 
+// SameFileSystem reports whether two paths are known to be on one file system.
+func SameFileSystem(a, b string) bool { return real.SameFileSystem(a, b) }
+
+// PassesLink reports whether a local path below a directory leads through a symbolic link. It follows no link.
+func PassesLink(directory, below string) bool { return real.PassesLink(directory, below) }
+
 // FollowLinks returns where a path leads, because a node.Disk follows no link out of its own folder. A
 // path that leads nowhere stays as it is.
 func FollowLinks(path string) string {

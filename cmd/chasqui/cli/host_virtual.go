@@ -102,5 +102,11 @@ func Queued(stream io.Writer) io.Writer { return stream }
 // Flush does nothing.
 func Flush(io.Writer) {}
 
+// SameFileSystem returns false: a directory outside of the data directory stands for another disk.
+func SameFileSystem(_, _ string) bool { return false }
+
+// PassesLink returns false: a simulated disk has no links.
+func PassesLink(_, _ string) bool { return false }
+
 // FollowLinks returns the path: a simulated disk has no links.
 func FollowLinks(path string) string { return path }

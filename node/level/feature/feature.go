@@ -228,4 +228,7 @@ const (
 	PushBatchSize = 12
 	// RemovedDirectories tells a host that joins again which of its data directories was removed from the cluster.
 	RemovedDirectories = 12
+	// BackupReports lets the catalog keep what machines find in the destinations of backups, and the IDs of its latest
+	// backups. It also lets a cluster begin a new series of backups.
+	BackupReports = 12
 )
