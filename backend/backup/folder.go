@@ -49,6 +49,16 @@ func (f *Folder) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	}{io.NewSectionReader(file, 0, size), file}, nil
 }
 
+// Size returns the length of a file.
+func (f *Folder) Size(_ context.Context, name string) (int64, error) {
+	file, err := f.disk.Open(path.Join(f.name, name))
+	if err != nil {
+		return 0, err
+	}
+	size, err := file.Size()
+	return size, errors.Join(err, file.Close())
+}
+
 // Remove removes a file.
 func (f *Folder) Remove(_ context.Context, name string) error {
 	return f.disk.Remove(path.Join(f.name, name))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 )
 
@@ -64,6 +65,15 @@ type Log struct {
 	Partition uint16 `json:"partition"`
 	// Readers are the consumer groups, and the log's own queue.
 	Readers []Reader `json:"readers"`
+}
+
+// messageFiles returns all files except Catalog.
+func (m *Manifest) messageFiles() []File {
+	files := slices.Clone(m.Slots)
+	for i := range m.Logs {
+		files = append(files, m.Logs[i].File)
+	}
+	return files
 }
 
 // slot returns the number of the slot whose messages a file has. ok is false if it is another file.

@@ -65,7 +65,7 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 	if all, err = withoutEmptyClusters(ctx, all); err != nil {
 		return nil, err
 	}
-	clusters, err := s.rank(ctx, all)
+	clusters, forbidden, err := s.rank(ctx, all)
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +79,12 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 				}
 				continue
 			} else if err != nil { // an outage of the store must not bring back older data
-				return nil, fmt.Errorf("%s: %w", d.name, err)
+				return nil, d.unreadable(err)
 			}
 			s.Say("the newest good backup is " + d.name)
+			for _, name := range forbidden {
+				s.Say("warning: this user may not read the older backup " + name + ". " + otherUserRemedy)
+			}
 			for _, other := range clusters[i+1:] {
 				s.Say("warning: another cluster has backups here too. To use its newest backup, add /" + other[0].name)
 			}
@@ -96,43 +99,58 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 }
 
 func (s Search) findBegun(ctx context.Context, all []dated) (Store, error) {
+	missing := errors.New("--again continues with the backup that was restored here first, which is not in this place")
 	for _, d := range all {
-		if m, err := ReadManifest(ctx, d); err == nil && m.ID == s.begun {
+		switch m, err := ReadManifest(ctx, d); {
+		case err == nil && m.ID == s.begun:
 			s.Say("the restore continues with " + d.name)
 			return d, nil
-		} else if err != nil && !isUnusable(err) {
+		case errors.Is(err, fs.ErrPermission):
+			missing = fmt.Errorf("--again continues with the backup that was restored here first. That may be %s, which "+
+				"this user may not read. %s", d.name, otherUserRemedy)
+		case err != nil && !isUnusable(err):
 			return nil, fmt.Errorf("%s: %w", d.name, err)
 		}
 	}
-	return nil, errors.New("--again continues with the backup that was restored here first, which is not in this place")
+	return nil, missing
 }
 
 // withoutEmptyClusters leaves out the clusters whose backups have no queues, unless there are no others. The
 // replacement of a lost cluster makes such backups before the restore. They must not hide even an incomplete backup.
 func withoutEmptyClusters(ctx context.Context, all []dated) ([]dated, error) {
-	used := map[uint64]bool{}
+	used, hasEmpty := map[uint64]bool{}, map[uint64]bool{}
 	for _, d := range all {
 		if used[d.cluster] {
 			continue
 		}
 		switch m, err := ReadManifest(ctx, d); {
 		case errors.Is(err, errNoManifest):
+		case errors.Is(err, fs.ErrPermission): // a newer backup of the cluster decides, if there is one
+			if !hasEmpty[d.cluster] {
+				used[d.cluster] = true
+			}
 		case err != nil && !isUnusable(err):
 			return nil, fmt.Errorf("%s: %w", d.name, err)
 		case err != nil || m.Queues > 0:
 			used[d.cluster] = true
+		default:
+			hasEmpty[d.cluster] = true
 		}
 	}
 	return slices.DeleteFunc(all, func(d dated) bool { return len(used) > 0 && !used[d.cluster] }), nil
 }
 
-// rank returns the good backups of each cluster. The cluster with the newest backup comes first.
-func (s Search) rank(ctx context.Context, all []dated) ([][]dated, error) {
+// rank returns the good backups of each cluster. The cluster with the newest backup comes first. A backup that this
+// user may not read counts as good, so that a restore stops there instead of using older data. forbidden names these.
+func (s Search) rank(ctx context.Context, all []dated) (clusters [][]dated, forbidden []string, err error) {
 	good := map[uint64][]dated{}
 	for _, d := range all {
 		switch stage, err := d.stage(ctx); {
+		case errors.Is(err, fs.ErrPermission):
+			good[d.cluster] = append(good[d.cluster], d)
+			forbidden = append(forbidden, d.name)
 		case err != nil:
-			return nil, err
+			return nil, nil, err
 		case stage == markGood:
 			good[d.cluster] = append(good[d.cluster], d)
 		case stage == markIncomplete && good[d.cluster] == nil:
@@ -141,7 +159,8 @@ func (s Search) rank(ctx context.Context, all []dated) ([][]dated, error) {
 			s.Say("warning: " + d.name + " is skipped: it lacks the file " + markGood + ", so it may not have been checked")
 		}
 	}
-	return slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) }), nil
+	clusters = slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) })
+	return clusters, forbidden, nil
 }
 
 // verify reads all files of a backup, and returns the first fault.

@@ -67,6 +67,25 @@ func datedAmong(place Place, names []string) (all []dated) {
 	return all
 }
 
+// began returns the time in the name. It is zero if the name has an impossible date.
+func (d dated) began() time.Time {
+	began, _ := time.Parse(timeInName, d.name[:len(timeInName)])
+	return began
+}
+
+// otherUserRemedy ends the messages about a backup that this user may not read or delete.
+const otherUserRemedy = "If another Unix user has made it, change its owner (chown -R), and run chasqui with the " +
+	"same user ID on all machines"
+
+// unreadable returns the error with which a restore stops at a backup that may be intact.
+func (d dated) unreadable(cause error) error {
+	if errors.Is(cause, fs.ErrPermission) {
+		return fmt.Errorf("%s may be the newest backup, but this user may not read it. %s: %w", d.name, otherUserRemedy,
+			fs.ErrPermission)
+	}
+	return fmt.Errorf("%s: %w", d.name, cause)
+}
+
 // stage returns the file that shows how far the backup has come: a mark, ManifestName, or "" without a manifest.
 func (d dated) stage(ctx context.Context) (string, error) {
 	files, err := d.List(ctx)

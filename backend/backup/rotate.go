@@ -17,16 +17,27 @@ import (
 
 // Rotation says where dated backups go, and how often.
 type Rotation struct {
-	Place Place
+	// Place is nil if OpenError is set.
+	Place     Place
+	OpenError error
 	// Name is what all machines call the place.
 	Name string
 	// Keep is how many good backups stay, and how many incomplete backups. It is at least 1.
 	Keep int
 	// Every is the period that gets one good backup. With 0 a backup is always due.
 	Every time.Duration
+	// NewSeries gives the cluster a new ID for its backups, so that all backups so far stay (series.go).
+	NewSeries bool
+
+	// The remaining fields are for the reports about the destination (watch.go). Machine names their author. SameDisk is
+	// true if the destination is on the file system of the data directory. WatchEvery is the time between two reports,
+	// or 0 for a command.
+	Machine    string
+	SameDisk   bool
+	WatchEvery time.Duration
 }
 
-// RotateResult is the outcome of Rotate.
+// RotateResult is the outcome of Rotate or Watch.
 type RotateResult struct {
 	// TakeResult has no Manifest if no backup was due. Lacks then says whether the period has only incomplete backups.
 	TakeResult
@@ -35,8 +46,12 @@ type RotateResult struct {
 	Deleted []string `json:"deleted"`
 	// Next is when the next backup is due. It is zero without a period.
 	Next time.Time `json:"next,omitzero"`
-	// Undeleted says why old backups are left, or is nil.
+	// Undeleted says why old backups are left, or is nil. It is fs.ErrPermission only if no other cause exists.
 	Undeleted error `json:"-"`
+	// Found is the latest inspection of the destination.
+	Found *Inspection `json:"-"`
+	// Lost is true if the destination no longer had the backup that this machine had last reported.
+	Lost bool `json:"-"`
 }
 
 // incompletePerPeriod limits the attempts while backups are incomplete. Otherwise lasting damage would replace all
@@ -48,13 +63,15 @@ func (r *Rotation) id() uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
+// isPlausible is false for a time far ahead. It comes from a wrong clock, and must not stop backups.
+func (r *Rotation) isPlausible(began, now time.Time) bool { return began.Before(now.Add(r.Every)) }
+
 // next returns when a backup is due, and whether the latest backup is good.
 func (r *Rotation) next(p catalog.BackupPlace, now time.Time) (due time.Time, good bool) {
 	if r.Every == 0 {
 		return time.Time{}, true
 	}
-	// A time far ahead comes from a wrong clock, and must not stop backups.
-	known := func(ms int64) bool { return ms != 0 && time.UnixMilli(ms).Before(now.Add(r.Every)) }
+	known := func(ms int64) bool { return ms != 0 && r.isPlausible(time.UnixMilli(ms), now) }
 	if known(p.GoodMs) {
 		due = time.UnixMilli(p.GoodMs).Truncate(r.Every).Add(r.Every)
 	}
@@ -64,49 +81,85 @@ func (r *Rotation) next(p catalog.BackupPlace, now time.Time) (due time.Time, go
 	return due.UTC(), true
 }
 
-// Rotate makes a dated backup if one is due, checks it, and then deletes this cluster's oldest backups. It waits while
-// another dated backup runs.
+// checkDated returns the level of the installation, or an error if it has no dated backups.
+func (in *Installation) checkDated(ctx context.Context) (level int, err error) {
+	level, _, err = in.check(ctx)
+	if err == nil && level < feature.DatedBackups {
+		err = fmt.Errorf("no dated backup was made: %w", &metadata.LevelError{Level: feature.DatedBackups})
+	}
+	return level, err
+}
+
+// Rotate makes a dated backup if the destination has no restorable backup of this period, checks it, and then deletes
+// this cluster's oldest backups. It waits while another dated backup runs.
 func (in *Installation) Rotate(ctx context.Context, r Rotation) (*RotateResult, error) {
-	level, _, err := in.check(ctx)
+	level, err := in.checkDated(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if level < feature.DatedBackups {
-		return nil, fmt.Errorf("no dated backup was made: %w", &metadata.LevelError{Level: feature.DatedBackups})
+	done := &RotateResult{Deleted: []string{}}
+	isDue := func(version uint64) (bool, error) {
+		if done.Found == nil || done.Found.known.Turns.Version < version {
+			if err := in.watch(ctx, &r, level, done); err != nil {
+				return false, err
+			}
+		}
+		if r.NewSeries && !done.Found.unlisted {
+			return true, nil
+		}
+		if obstacle := done.Found.obstacle(); obstacle != nil {
+			return false, obstacle
+		}
+		done.Next, done.Lacks = r.nextAfter(done.Found, in.Host.Clock.Now())
+		return !done.Next.After(in.Host.Clock.Now()), nil
 	}
-	done, good := &RotateResult{Deleted: []string{}}, true
-	t, err := in.takeTurn(ctx, func(turns *catalog.BackupTurns) bool {
-		now := in.Host.Clock.Now()
-		done.Next, good = r.next(turns.Place(r.id()), now)
-		return !done.Next.After(now)
-	})
-	switch {
-	case err != nil:
+	var t *turn
+	due, err := isDue(0)
+	if due {
+		t, err = in.takeTurn(ctx, level, isDue)
+	}
+	if err != nil {
 		return nil, err
-	case t != nil:
-		return done, t.hold(ctx, func(ctx context.Context) error { return t.rotate(ctx, &r, done) })
-	case !good:
-		done.Lacks = errors.New("the latest backup is incomplete: chasqui restore --check with its full name says why")
+	}
+	if t == nil {
+		return done, nil
+	}
+	if err := t.hold(ctx, func(ctx context.Context) error { return t.rotate(ctx, &r, done) }); err != nil {
+		return nil, err
+	}
+	if err := in.watch(ctx, &r, level, done); err != nil {
+		return nil, fmt.Errorf("%s was made, but status may not show it: %w", done.Name, err)
 	}
 	return done, nil
 }
 
 func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) error {
+	if r.NewSeries {
+		if err := t.beginSeries(ctx); err != nil {
+			return err
+		}
+	}
 	began := t.Host.Clock.Now()
-	older, err := t.ownBackups(ctx, r)
+	older, err := t.ownBackups(ctx, r, done.Found.known)
 	if err != nil {
 		return err
 	}
 	serial := t.before.Count + 1
-	if len(older) > 0 { // a catalog can go back in a disaster
+	if len(older) > 0 { // see dated.isRecorded
 		serial = max(serial, older[0].serial+1)
 	}
 	d := newDated(r.Place, began, t.cluster(), serial)
-	made, mark, err := t.takeChecked(ctx, d)
+	made, mark, err := t.takeChecked(ctx, r, d)
+	if errors.Is(err, errOvertaken) { // a clone has used the same name, and the directory has its backup
+		return err
+	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 		defer cancel()
-		return errors.Join(err, d.removeFrom(ctx, r.Place))
+		if removal := d.removeFrom(ctx, r.Place); !errors.Is(removal, ErrHung) { // which err says too
+			return errors.Join(err, removal)
+		}
+		return err
 	}
 	record := t.before.Place(r.id())
 	if record.IncompleteMs = began.UnixMilli(); mark == markGood {
@@ -127,7 +180,7 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 
 // ownBackups returns this cluster's backups, the newest first. It deletes files without a manifest, because they may
 // occupy the room that the next backup needs.
-func (t *turn) ownBackups(ctx context.Context, r *Rotation) (own []dated, err error) {
+func (t *turn) ownBackups(ctx context.Context, r *Rotation, known *catalog.Backups) (own []dated, err error) {
 	names, err := r.Place.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look into %s: %w", r.Name, err)
@@ -143,7 +196,17 @@ func (t *turn) ownBackups(ctx context.Context, r *Rotation) (own []dated, err er
 	for _, d := range datedAmong(r.Place, names) {
 		if d.cluster != t.cluster() {
 			others++
-		} else if stage, err := d.stage(ctx); err != nil || stage != "" || d.removeFrom(ctx, r.Place) != nil {
+			continue
+		}
+		stage, err := d.stage(ctx)
+		if unknown := d.checkKnown(ctx, stage, known); unknown != nil && len(own) == 0 {
+			return nil, unknown
+		}
+		isMarked := stage == markGood || stage == markIncomplete
+		if !isMarked && len(own) == 0 && d.serial > t.before.Count {
+			continue // a clone may be writing it
+		}
+		if err != nil || stage != "" || d.removeFrom(ctx, r.Place) != nil {
 			own = append(own, d) // deleteOldest tries again, and reports errors
 		}
 	}
@@ -154,7 +217,7 @@ func (t *turn) ownBackups(ctx context.Context, r *Rotation) (own []dated, err er
 }
 
 // takeChecked makes a backup, reads it back, and marks it.
-func (t *turn) takeChecked(ctx context.Context, d dated) (made *TakeResult, mark string, err error) {
+func (t *turn) takeChecked(ctx context.Context, r *Rotation, d dated) (made *TakeResult, mark string, err error) {
 	if made, err = t.takeUnnoted(ctx, d); err != nil {
 		return nil, "", err
 	}
@@ -162,7 +225,14 @@ func (t *turn) takeChecked(ctx context.Context, d dated) (made *TakeResult, mark
 	if err != nil {
 		return nil, "", fmt.Errorf("the new backup has failed its check, and all earlier backups stay: %w", err)
 	}
-	if mark = markGood; made.Lacks != nil {
+	if err := t.checkNoClone(ctx, r.Place, d); err != nil {
+		return nil, "", err
+	}
+	if err := t.noteWritten(ctx, made.Manifest); err != nil {
+		return nil, "", err
+	}
+	mark = markGood
+	if made.Lacks != nil {
 		mark = markIncomplete
 	}
 	return made, mark, d.mark(ctx, mark)
@@ -182,10 +252,12 @@ func (r *Rotation) deleteOldest(ctx context.Context, older []dated, mark string,
 				done.Deleted = append(done.Deleted, d.name)
 			}
 		}
-		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w. If another user made %s, change its owner", err, d.name)
+		isForbidden := errors.Is(err, fs.ErrPermission)
+		if isForbidden {
+			err = fmt.Errorf("%w. %s", err, otherUserRemedy)
 		}
-		if err != nil && done.Undeleted == nil {
+		outweighs := done.Undeleted == nil || !isForbidden && errors.Is(done.Undeleted, fs.ErrPermission)
+		if err != nil && outweighs {
 			done.Undeleted = fmt.Errorf("the backup was made, but old backups are left in %s: %w", r.Name, err)
 		}
 	}

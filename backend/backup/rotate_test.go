@@ -142,6 +142,10 @@ func TestGoodAndIncompleteBackupsRotateApart(t *testing.T) {
 func TestRotationDeletesOnlyItsOwnFiles(t *testing.T) {
 	withShelf(t, 1, func(t *testing.T, s shelf) {
 		first := s.good()
+		for range 12 { // failed turns, which have used the serial numbers below
+			_, err := s.installation().Rotate(t.Context(), s.failing("create", "", errOutage).Rotation)
+			require.ErrorIs(t, err, errOutage)
+		}
 		s.put(first, "notes")
 		s.put(first+"-kept", markGood)
 		s.put("2026-12-21", ManifestName)
@@ -170,9 +174,11 @@ func TestAFailedBackupDeletesNothingAndDoesNotCount(t *testing.T) {
 			require.Error(t, err)
 			s.has(first)
 		}
+		_, err = s.installation().Watch(t.Context(), s.Rotation)
+		require.NoError(t, err)
 		after, err := s.catalog.Backups(s.soon())
 		require.NoError(t, err)
-		require.Equal(t, before.LatestMs, after.LatestMs)
+		require.InDelta(t, before.LatestMs, after.LatestMs, 100, "a report takes some milliseconds")
 		require.Equal(t, before.Turns.Places, after.Turns.Places)
 
 		done := s.failing("remove", "slot", errOutage).rotate(s.installation())
@@ -276,7 +282,7 @@ func TestMachinesMakeOneBackupForEachPeriodAndPlace(t *testing.T) {
 		s.start()
 		require.NotEmpty(t, s.good())
 		require.Empty(t, s.good())
-		s.Name = "another place"
+		s.Name, s.Place = "another place", NewFolder(memdisk.New(), "all")
 		require.NotEmpty(t, s.incomplete())
 		require.Empty(t, s.incomplete())
 	})
@@ -308,8 +314,10 @@ func TestAHangingBackupLosesItsTurn(t *testing.T) {
 	}
 	withShelf(t, 1, func(t *testing.T, s shelf) {
 		other := sync.OnceValue(s.good)
-		_, err := s.installation().Rotate(t.Context(), s.with(func(string, string) error {
-			other()
+		_, err := s.installation().Rotate(t.Context(), s.with(func(operation, _ string) error {
+			if operation == "create" {
+				other()
+			}
 			return nil
 		}).Rotation)
 		require.ErrorContains(t, err, "no progress")

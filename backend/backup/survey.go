@@ -63,10 +63,7 @@ func Open(ctx context.Context, store Store, report Reporter,
 	if b.onlyPublic && m.Signature == "" {
 		return nil, errors.New("the backup was changed: its signature has been removed")
 	}
-	files := slices.Clone(m.Slots)
-	for i := range m.Logs {
-		files = append(files, m.Logs[i].File)
-	}
+	files := m.messageFiles()
 	checked := int64(0)
 	for i := range files {
 		if err := b.survey(ctx, &files[i], func() {

@@ -111,6 +111,9 @@ type taking struct {
 // errStore means that the store has failed, so that another attempt makes no sense.
 var errStore = errors.New("the backup cannot be stored")
 
+// errOvertaken means that the store has the manifest of another backup.
+var errOvertaken = errors.New("another backup was completed in this place meanwhile, and stays as it is")
+
 func (t *taking) run(ctx context.Context) error {
 	t.id = t.Host.Random.Uint64()>>1 | 1
 	defer t.release(ctx)
@@ -161,7 +164,7 @@ func (t *taking) commit(ctx context.Context) error {
 		return nil
 	}
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: another backup was completed in this place meanwhile, and stays as it is", errStore)
+		return fmt.Errorf("%w: %w", errStore, errOvertaken)
 	}
 	t.names = nil // the store may have the manifest, which needs these files
 	return fmt.Errorf("%w: %w; chasqui restore --check shows whether the backup is complete", errStore, err)

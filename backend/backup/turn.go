@@ -22,7 +22,7 @@ const (
 	// lookPause is the time between two looks of a waiting machine, which gives up after waitMax.
 	lookPause = time.Second
 	waitMax   = 12 * time.Hour
-	// stallMax is how long a backup without progress keeps its turn. A hanging mount must not block the other machines.
+	// stallMax is how long a backup without progress keeps its turn, so that it does not block other machines.
 	stallMax = 30 * time.Minute
 )
 
@@ -30,20 +30,26 @@ const (
 type turn struct {
 	Installation
 	id     uint64
+	level  int
 	before catalog.BackupTurns
+	// newSeries is true once the turn has begun a series.
+	newSeries bool
 }
 
-func (t *turn) cluster() uint64 { return cmp.Or(t.before.Cluster, t.id) }
+func (t *turn) cluster() uint64 {
+	if t.newSeries {
+		return t.id
+	}
+	return cmp.Or(t.before.Cluster, t.id)
+}
 
-// takeTurn waits for a turn. It returns nil as soon as due returns false.
-func (in *Installation) takeTurn(ctx context.Context, due func(*catalog.BackupTurns) bool) (*turn, error) {
-	t, clock := &turn{Installation: *in, id: in.Host.Random.Uint64() | 1}, in.Host.Clock
+// takeTurn waits for a turn. Before each attempt to take it, it calls due with the version of the turns, which changes
+// with each step of another backup. It returns nil if due returns false.
+func (in *Installation) takeTurn(ctx context.Context, level int, due func(version uint64) (bool, error)) (*turn, error) {
+	t, clock := &turn{Installation: *in, id: in.Host.Random.Uint64() | 1, level: level}, in.Host.Clock
 	for began, changed := clock.Now(), clock.Now(); node.Since(clock, began) < waitMax; {
-		var known *catalog.Backups
-		if err := in.persist(ctx, leaseTime, func(ctx context.Context) (err error) {
-			known, err = in.Catalog.Backups(ctx)
-			return err
-		}); err != nil || !due(&known.Turns) {
+		known, err := in.knownBackups(ctx)
+		if err != nil {
 			return nil, err
 		}
 		if known.Turns.Holder != 0 && t.before.Holder == 0 {
@@ -53,6 +59,9 @@ func (in *Installation) takeTurn(ctx context.Context, due func(*catalog.BackupTu
 			t.before, changed = known.Turns, clock.Now()
 		}
 		if t.before.Holder == 0 || node.Since(clock, changed) >= leaseTime {
+			if isDue, err := due(t.before.Version); err != nil || !isDue {
+				return nil, err
+			}
 			if err := t.renew(ctx, catalog.BackupPlace{}); !errors.Is(err, metadata.ErrConflict) {
 				return t, err
 			}

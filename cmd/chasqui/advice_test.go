@@ -67,6 +67,7 @@ var drills = map[string]func(*drill){
 	"replica-missing lost": diskLost,
 	"restore-unfinished":   restoreUnfinished,
 	"backup-fails":         backupFails,
+	"backup-fails snapshot":  oldSnapshotStarts,
 	"host-down":            hostStopped("backend-3"),
 	"replica-missing":      hostStopped("backend-3"),
 	"metadata-unreachable": hostStopped("metadata-1"),
@@ -99,7 +100,7 @@ var withoutCommand = []health.Code{
 	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
 	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
 	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken, health.CopyIncomplete,
-	health.LayoutUnsafe, health.LimitAhead,
+	health.LayoutUnsafe, health.LimitAhead, health.BackupLost, health.BackupSameDisk,
 	health.DeliveryMoved, health.HostRestarts, health.LogStalled, health.NameUnresolved, health.ReadsFail,
 }
 

@@ -84,7 +84,7 @@ func TestFollowingTheChecklistLeavesNothingToDo(t *testing.T) {
 		lines, names = d.check("--keyring-copy other")
 		require.Equal(d, "copies keyring", names["to-do"], lines)
 		require.Greater(d, d.served.Load(), served)
-		require.Regexp(d, `\nkeyring +fine (?s:.*)\n0 to do, 11 fine, 5 not seen from here$`,
+		require.Regexp(d, `\nkeyring +fine (?s:.*)\n0 to do, 10 fine, 6 not seen from here$`,
 			d.run("check --skip copies --keyring-copy copy --passphrase words"))
 		require.Contains(d, d.said("check --keyring-copy copy"), "needs its --passphrase")
 		require.Contains(d, d.said("check --skip copy"), "the checks are health, copies")

@@ -48,7 +48,7 @@ func TestStatusAndMetricsKnowTheAgeOfTheLastBackup(t *testing.T) {
 		require.InDelta(t, age.Seconds(), scrape(t, admin)[metric].Metric[0].GetGauge().GetValue(), time.Hour.Seconds())
 	}
 	requireAge(old)
-	require.Regexp(t, `\nthe last good backup began 50h(\d+m)? ago\n`,
+	require.Regexp(t, `\nthe last good backup began 50h(\d+m)? ago, but no host checks that it still exists\n`,
 		runCommand(t, "status --data "+dev.Data+" --timeout "+patience.String()))
 
 	runCommand(t, "backup "+filepath.Join(t.TempDir(), "b")+" --data "+dev.Data)

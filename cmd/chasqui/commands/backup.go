@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,8 @@ type backupCommand struct {
 	Keep  *int           `help:"Write a dated backup below the place, check it, and keep this many good backups." placeholder:"N"`
 	Every *time.Duration `help:"With --keep: do nothing if the current period, such as 1d, has its backup." placeholder:"DURATION"`
 
+	NewSeries bool `help:"With --keep: give this cluster's backups a new ID, and leave all earlier backups in place. For a cluster that continues from an old copy of its data."`
+
 	access.FrontendFlags `embed:""`
 	access.AdminCommand  `embed:""`
 }
@@ -37,7 +40,7 @@ its own folder. Without its manifest.json it is not complete.
 
 With --keep the command deletes only this cluster's dated backups, and only after the new backup has passed its check.
 Incomplete backups (exit code 8) are counted apart. With --every, several machines can run the same command as often
-as they like, and each period gets one backup.
+as they like: a backup is due when the destination has no restorable backup of the current period.
 
 The keyring encrypts messages and secrets, and signs the backup. It is not in the backup: keep a copy elsewhere
 (chasqui keyring export).
@@ -57,6 +60,8 @@ func (c *backupCommand) Validate() error {
 	switch {
 	case c.Every != nil && c.Keep == nil:
 		return errors.New("--every needs --keep, the number of backups to keep")
+	case c.NewSeries && (c.Keep == nil || c.Every != nil):
+		return errors.New("--new-series needs --keep, and takes no --every: run it once by hand")
 	case c.Keep != nil && c.To == "":
 		return errors.New("the place of the backups is empty: name a folder, or s3://BUCKET/PREFIX")
 	}
@@ -77,19 +82,10 @@ func checkRotation(prefix string, keep *int, every *time.Duration) error {
 // Run makes a backup.
 func (c *backupCommand) Run(g *cli.Global) error {
 	if c.Keep != nil {
-		if err := checkDatedPlace(c.To, c.Data); err != nil {
-			return cli.Misused("%w", err)
-		}
+		return c.runDated(g)
 	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
-			if c.Keep != nil {
-				done, err := rotate(ctx, g, in, c.To, *c.Keep, valueOr(c.Every, 0))
-				if clear(); err != nil {
-					return err
-				}
-				return c.showDated(g, done)
-			}
 			store, err := openPlace(ctx, g, c.To, forOneBackup, in.Say)
 			if err != nil {
 				return err
@@ -97,6 +93,9 @@ func (c *backupCommand) Run(g *cli.Global) error {
 			made, err := in.Take(ctx, store)
 			if clear(); err != nil {
 				return err
+			}
+			if isOnDiskOf(c.Data, c.To) {
+				fmt.Fprintln(g.Stderr, sameDiskWarning(c.To))
 			}
 			if !made.HasIdentities() {
 				fmt.Fprintln(g.Stderr, "until the cluster's level has risen, a backup is like those of the earlier version: "+
@@ -115,18 +114,50 @@ func saved(made *backup.TakeResult, place string) string {
 		cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), place)
 }
 
-// rotate makes a dated backup below a place, if one is due.
-func rotate(ctx context.Context, g *cli.Global, in *backup.Installation, to string, keep int,
-	every time.Duration) (*backup.RotateResult, error) {
-	name, err := placeName(to)
+// runDated makes a dated backup, if one is due.
+func (c *backupCommand) runDated(g *cli.Global) error {
+	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	place, err := openPlace(ctx, g, name, forDatedBackups, in.Say)
-	if err != nil {
-		return nil, err
+	defer host.Tasks.Stop()
+	d := destination{global: g, guard: backup.NewGuard(host.Clock), to: c.To, data: c.Data}
+	_, err = backup.Guarded(host.Tasks.Context(), d.guard, func() (struct{}, error) {
+		return struct{}{}, checkDatedPlace(d.to, d.data)
+	})
+	if err != nil && !errors.Is(err, backup.ErrHung) { // a hung destination must still be reported to the cluster
+		return cli.Misused("%w", err)
 	}
-	return in.Rotate(ctx, backup.Rotation{Place: place, Name: name, Keep: keep, Every: every})
+	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
+			r, release := d.open(ctx, forDatedBackups, in.Say)
+			defer release()
+			r.Keep, r.Every, r.NewSeries, r.Machine = *c.Keep, valueOr(c.Every, 0), c.NewSeries, cli.Operator()
+			if r.SameDisk {
+				in.Say(sameDiskWarning(c.To))
+			}
+			done, err := in.Rotate(ctx, r)
+			clear()
+			if errors.Is(err, backup.ErrHung) {
+				return fmt.Errorf("%s: %w", c.To, err)
+			}
+			if err != nil {
+				return err
+			}
+			return c.showDated(g, done)
+		})
+	})
+}
+
+// restoreConcern returns what stands in the way of a restore, or "". A destination that only lacks a backup has none.
+func restoreConcern(found *backup.Inspection) string {
+	switch {
+	case found.Problem != nil && !errors.Is(found.Problem, backup.ErrNoBackup):
+		return "a restore would fail: " + found.Problem.Error()
+	case len(found.Warnings) > 0:
+		return found.Warnings[0]
+	}
+	return ""
 }
 
 func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) error {
@@ -140,10 +171,21 @@ func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) erro
 	if err := cli.Show(g.Stdout, c.Output, done, nil, rows); err != nil {
 		return err
 	}
-	if done.Lacks != nil {
-		return cli.Incomplete("%w", errors.Join(done.Lacks, done.Undeleted))
+	undeleted := done.Undeleted
+	if errors.Is(undeleted, fs.ErrPermission) { // no later backup can delete it either, and they must not all fail
+		fmt.Fprintln(g.Stderr, "warning:", undeleted)
+		undeleted = nil
 	}
-	return done.Undeleted
+	if done.Lost {
+		fmt.Fprintln(g.Stderr, "warning: an earlier backup in", c.To, "has vanished, or can no longer be restored")
+	}
+	if done.Lacks != nil {
+		return cli.Incomplete("%w", errors.Join(done.Lacks, undeleted))
+	}
+	if concern := restoreConcern(done.Found); concern != "" {
+		fmt.Fprintln(g.Stderr, "warning:", concern)
+	}
+	return undeleted
 }
 
 // report calls use with what shows the progress of a backup or a restoration. clear takes that off the terminal.

@@ -2,9 +2,7 @@ package commands
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -39,8 +37,24 @@ func placeName(place string) (string, error) {
 	return filepath.Abs(place)
 }
 
-// checkDatedPlace returns an error if a place is malformed, or in the data folder of a cluster. data may be "".
+// checkDatedPlace returns an error if a place is malformed, or in the data folder of a cluster. data may be "". It
+// follows links, so it waits for the destination's file system.
 func checkDatedPlace(place, data string) error {
+	return checkOutside(place, data, func(data, name string) bool {
+		below, err := filepath.Rel(resolve(data), resolve(name))
+		return err == nil && filepath.IsLocal(below)
+	})
+}
+
+// checkDatedName is checkDatedPlace without access to the destination. It accepts all paths that depend on links.
+func checkDatedName(place, data string) error {
+	return checkOutside(place, data, func(data, name string) bool {
+		below, err := filepath.Rel(data, name)
+		return err == nil && filepath.IsLocal(below) && !cli.PassesLink(data, below)
+	})
+}
+
+func checkOutside(place, data string, isInside func(data, name string) bool) error {
 	name, err := placeName(place)
 	if err != nil || data == "" || strings.HasPrefix(name, bucketPrefix) {
 		return err
@@ -48,7 +62,7 @@ func checkDatedPlace(place, data string) error {
 	if data, err = filepath.Abs(data); err != nil {
 		return err
 	}
-	if below, err := filepath.Rel(resolve(data), resolve(name)); err == nil && filepath.IsLocal(below) {
+	if isInside(data, name) {
 		return fmt.Errorf("backups in %s would be lost with the data folder %s: name a place outside of it", place, data)
 	}
 	return nil
@@ -71,24 +85,9 @@ func openPlace(ctx context.Context, g *cli.Global, place string, use purpose, sa
 	if rest, ok := strings.CutPrefix(place, bucketPrefix); ok {
 		return openBucket(ctx, rest, use == forOneBackup, say)
 	}
-	place = cli.FollowLinks(place)
-	open := cli.OpenFolder
-	if use == forReading {
-		open = cli.ReadFolder
-	}
-	disk, err := open(g, filepath.Dir(place))
-	if errors.Is(err, fs.ErrNotExist) { // it is not created, because its disk may not be mounted
-		return nil, fmt.Errorf("the folder %s does not exist", filepath.Dir(place))
-	}
+	_, folder, err := openFolder(g, place, use)
 	if err != nil {
 		return nil, err
-	}
-	folder := backup.NewFolder(disk, filepath.Base(place))
-	switch use {
-	case forOneBackup:
-		return folder, folder.Unused()
-	case forDatedBackups:
-		return folder, folder.Make()
 	}
 	return folder, nil
 }

@@ -18,6 +18,7 @@ type CheckCommand struct {
 	KeyringCopy      string        `help:"Your copy of the keyring, to test it; - is the standard input." type:"path" placeholder:"FILE"`
 	Passphrase       string        `help:"File with the passphrase, if chasqui keyring export wrote the copy; - is the standard input." type:"path" placeholder:"FILE"`
 	BackupAge        time.Duration `help:"Greatest age of the last good backup." default:"36h"`
+	Backups          string        `help:"Directory or s3://BUCKET/PREFIX to inspect, if no host has it as --backup-to." placeholder:"DESTINATION"`
 	Skip             []string      `help:"Checks whose risk you accept, such as copies on one machine." placeholder:"CHECK"`
 	Output           string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 	Timeout          time.Duration `group:"connection" help:"How long to wait for each answer." default:"5s"`
@@ -35,6 +36,7 @@ Examples:
 
     chasqui check
     chasqui check --keyring-copy keyring-copy --passphrase passphrase.txt
+    chasqui check --backups /mnt/backups
     chasqui check --skip copies,alerts -o json`
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/frontend/encryption"
@@ -27,7 +28,7 @@ import (
 func checked(change func(*survey)) (checks map[string]Check, exit error) {
 	now := time.Unix(1_800_000_000, 0)
 	s := &survey{Report: newReport(now, nil), flags: &CheckCommand{KeyringCopy: "copy", BackupAge: 36 * time.Hour}}
-	s.Level, s.Backup = level.Newest, &Backup{Began: now.Add(-35 * time.Hour)}
+	s.Level, s.Backup = level.Newest, &Backup{Began: now.Add(-35 * time.Hour), Watched: true}
 	s.status = &metadata.Status{Slots: make([]metadata.SlotStatus, 1)}
 	slot := &s.status.Slots[0]
 	for _, id := range []string{"a", "b", "c"} {
@@ -85,6 +86,9 @@ func TestEachCheckTurnsBad(t *testing.T) {
 	finds := func(code health.Code) func(*survey) {
 		return func(s *survey) { s.diagnosis.AddProblems("b", health.Problem{Code: code, Subject: "b"}) }
 	}
+	inspects := func(found backup.Inspection) func(*survey) {
+		return func(s *survey) { s.backups = &inspectedBackups{Inspection: &found} }
+	}
 	cases := []testCase{
 		{"health", toDo, "host-down (b)", finds(health.HostDown)},
 		{"health", fine, "", finds(health.ClientDenied)},
@@ -114,6 +118,13 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"backups", toDo, "no backup", func(s *survey) { s.Backup = nil }},
 		{"backups", toDo, "began", func(s *survey) { s.flags.BackupAge = 34 * time.Hour }},
 		{"backups", notSeen, "earlier version", func(s *survey) { s.Backup, s.Level = nil, 8 }},
+		{"backups", notSeen, "still exists", func(s *survey) { s.Backup.Watched = false }},
+		{"backups", toDo, "from /b would fail: empty", func(s *survey) {
+			s.Backup, s.BackupDestinations = nil, []BackupDestination{{Destination: "/b", Problem: "empty"}}
+		}},
+		{"backups", toDo, "no restorable", inspects(backup.Inspection{Problem: backup.ErrNoBackup})},
+		{"backups", toDo, "skips", inspects(backup.Inspection{Warnings: []string{"a restore skips x"}})},
+		{"backups", toDo, "began", inspects(backup.Inspection{Newest: &backup.Manifest{Began: time.Unix(0, 0)}})},
 		{"backups", skipped, "", func(s *survey) { s.Backup, s.flags.Skip = nil, []string{"backups"} }},
 		{"disks", toDo, "20.0 ms on average: b", func(s *survey) { s.hosts[1].MeanSync *= 2 }},
 		{"clocks", toDo, "b is 300ms ahead", func(s *survey) { s.hosts[1].Now = s.now.Add(300 * time.Millisecond) }},

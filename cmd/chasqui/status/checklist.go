@@ -31,7 +31,7 @@ var checklist = []struct {
 	{"access", (*survey).checkAccess, nil},
 	{"root-key", (*survey).checkRootKey, nil},
 	{"keyring", (*survey).checkKeyring, []health.Code{health.MessagesLocked}},
-	{"backups", (*survey).checkBackups, []health.Code{health.BackupFails}},
+	{"backups", (*survey).checkBackups, []health.Code{health.BackupFails, health.BackupLost, health.BackupSameDisk}},
 	{"disks", (*survey).checkDisks,
 		[]health.Code{health.DiskFull, health.DiskLow, health.SyncSlow, health.ReadsFail, health.SnapshotFails}},
 	{"clocks", (*survey).checkClocks, []health.Code{health.ClockOffset}},
@@ -227,18 +227,6 @@ func (s *survey) checkKeyring() Check {
 		return todoIf(s.flags.KeyringCopy != "" && h.keyUse != encryption.Seals,
 			"frontends encrypt with another key than the copy's", remedy)
 	})
-}
-
-func (s *survey) checkBackups() Check {
-	switch {
-	case s.Level < feature.CatalogBackups:
-		return unanswered(hostsetup.ErrEarlierVersion)
-	case s.Backup == nil:
-		return todo("no backup is complete", "Schedule backups (docs/backup.md).")
-	case s.now.Sub(s.Backup.Began) > s.flags.BackupAge:
-		return todo(s.Backup.describe(), "Read the output of the job that makes the backups.")
-	}
-	return good(s.Backup.describe())
 }
 
 func (s *survey) checkDisks() Check {

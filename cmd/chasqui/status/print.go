@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
 	"unicode/utf8"
 
 	"chasqui/cmd/chasqui/cli"
@@ -68,18 +67,10 @@ func (r *Report) summary(paint painter) string {
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"
 	}
-	if r.Backup != nil {
-		text += r.Backup.describe() + "\n"
+	if backups := r.describeBackups(); backups != "" {
+		text += backups + "\n"
 	}
 	return text
-}
-
-func (b *Backup) describe() string {
-	age := time.Duration(b.AgeSeconds) * time.Second
-	if age >= time.Hour {
-		age = age.Truncate(time.Minute)
-	}
-	return "the last good backup began " + cli.ShortDuration(age) + " ago"
 }
 
 // tablesFor returns the tables, narrower ones if the terminal is too narrow for all.

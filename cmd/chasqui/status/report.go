@@ -33,8 +33,10 @@ type Report struct {
 	LevelNote string `json:"level_note,omitempty"`
 	// Survives says which further loss the cluster would survive. It is nil if no metadata host answers.
 	Survives *metadata.Survival `json:"survives,omitempty"`
-	// Backup is nil if no backup is complete. Its age does not affect Healthy.
+	// Backup is nil if no backup is known to be restorable. Its age does not affect Healthy.
 	Backup *Backup `json:"backup,omitempty"`
+	// BackupDestinations has what machines have last found in the destinations of dated backups.
+	BackupDestinations []BackupDestination `json:"backup_destinations,omitempty"`
 	// Placement says what moves between hosts, and what stands in the way.
 	Placement []string `json:"placement,omitempty"`
 	// Cells is empty unless the cluster has several cells.
@@ -107,12 +109,6 @@ type metadataReport struct {
 	LastIndex    uint64 `json:"last_index"`
 	CommitIndex  uint64 `json:"commit_index"`
 	AppliedIndex uint64 `json:"applied_index"`
-}
-
-// Backup describes the latest complete backup.
-type Backup struct {
-	Began      time.Time `json:"began"`
-	AgeSeconds int64     `json:"age_seconds"`
 }
 
 type cellReport struct {

@@ -117,10 +117,7 @@ func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *R
 	}
 	r.Served, r.status = diagnosis.Served(status), status
 	r.Queues, r.Level, r.LevelNote = status.Queues, status.Level, status.LevelNote
-	if status.BackupMs != 0 {
-		began := time.UnixMilli(status.BackupMs).UTC()
-		r.Backup = &Backup{Began: began, AgeSeconds: int64(max(0, r.now.Sub(began)/time.Second))}
-	}
+	r.addBackups(status)
 	r.addMembers(status.Members)
 	r.addSlots(status.Slots)
 	r.Placement = status.Placement

@@ -42,6 +42,8 @@ type survey struct {
 	rootKeyHere, copyHere bool
 	// rootPrograms are the programs that use a root key, and unguarded the queues without a dead-letter queue.
 	rootPrograms, unguarded listing
+	// backups is the inspection of --backups, or nil without the flag.
+	backups *inspectedBackups
 }
 
 // listing is a list that may be incomplete, for the reason err.
@@ -101,6 +103,9 @@ func (c *CheckCommand) survey(g *cli.Global) (*survey, error) {
 			return access.EachRecord(ctx, admin.Client, use)
 		})
 	})
+	if c.Backups != "" {
+		s.backups = c.inspectBackups(g, admin)
+	}
 	return s, nil
 }
 

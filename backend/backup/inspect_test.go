@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/metadata/catalog"
+	"chasqui/node/memdisk"
+)
+
+func (s shelf) inspect() *Inspection {
+	s.t.Helper()
+	found, err := s.installation().Inspect(s.t.Context(), s.Place)
+	require.NoError(s.t, err)
+	return found
+}
+
+func (s shelf) known() *catalog.Backups {
+	s.t.Helper()
+	known, err := s.catalog.Backups(s.soon())
+	require.NoError(s.t, err)
+	return known
+}
+
+func (s shelf) restorableMs() int64 { return s.known().RestorableMs(time.Now().UnixMilli()) }
+
+// on returns the shelf as a host with a daily schedule sees it.
+func (s shelf) on(machine string, place Place) shelf {
+	s.Place, s.Machine, s.Every, s.WatchEvery = place, machine, 24*time.Hour, time.Minute
+	return s
+}
+
+func (s shelf) truncate(name, file string, size int64) {
+	folder := s.Place.(*Folder)
+	opened, err := folder.disk.Open(path.Join(folder.name, name, file))
+	require.NoError(s.t, err)
+	require.NoError(s.t, errors.Join(opened.Truncate(size), opened.Close()))
+}
+
+// forbidding returns the shelf as a user sees it who may not enter the directories of some backups.
+func (s shelf) forbidding(names ...string) shelf {
+	s.Place = forbiddingPlace{s.Place, names}
+	return s
+}
+
+type forbiddingPlace struct {
+	Place
+	names []string
+}
+
+func (p forbiddingPlace) Below(name string) Place {
+	for _, forbidden := range p.names {
+		if name == forbidden {
+			return closedPlace{hinderedPlace{p.Place.Below(name), func(string, string) error { return fs.ErrPermission }}}
+		}
+	}
+	return p.Place.Below(name)
+}
+
+type closedPlace struct{ Place }
+
+func (closedPlace) List(context.Context) ([]string, error) { return nil, fs.ErrPermission }
+
+func TestAnInspectionChoosesAsARestoreDoes(t *testing.T) {
+	withShelf(t, 99, func(t *testing.T, s shelf) {
+		require.ErrorIs(t, s.inspect().Problem, ErrNoBackup)
+		intact := s.good()
+		remove := func(name, file string) { require.NoError(t, s.Place.Below(name).Remove(t.Context(), file)) }
+		for _, damage := range []func(made *RotateResult){
+			func(made *RotateResult) { remove(made.Name, made.Slots[0].Name) },
+			func(made *RotateResult) { remove(made.Name, made.Catalog.Name) },
+			func(made *RotateResult) { remove(made.Name, ManifestName) },
+			func(made *RotateResult) { remove(made.Name, markGood) },
+			func(made *RotateResult) { s.truncate(made.Name, made.Slots[0].Name, 1) },
+			func(made *RotateResult) { s.truncate(made.Name, ManifestName, 40) },
+			func(made *RotateResult) {
+				remove(made.Name, ManifestName)
+				made.Messages++ // which the signature does not cover
+				require.NoError(t, made.Manifest.write(t.Context(), s.Place.Below(made.Name)))
+			},
+		} {
+			made := s.rotate(s.installation())
+			require.Equal(t, made.Name, s.inspect().Name)
+			damage(made)
+			found := s.inspect()
+			require.NoError(t, found.Problem)
+			require.Equal(t, []string{intact, intact}, []string{s.newest(false), found.Name})
+		}
+
+		in := s.installation()
+		in.Keys = func(context.Context, uint64) ([][]byte, error) { return [][]byte{[]byte("another keyring")}, nil }
+		found, err := in.Inspect(t.Context(), s.Place)
+		require.NoError(t, err)
+		require.ErrorContains(t, found.Problem, "the keyring has not signed")
+		in.Keys = func(context.Context, uint64) ([][]byte, error) { return nil, errOutage }
+		found, err = in.Inspect(t.Context(), s.Place)
+		require.NoError(t, err)
+		require.ErrorContains(t, found.Problem, "keys are not available")
+		require.ErrorIs(t, s.failing("open", ManifestName, errOutage).inspect().Problem, errOutage)
+	})
+}
+
+func TestADestinationThatLosesItsBackupIsReportedAndRefilled(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		s = s.on("a", s.Place)
+		require.False(t, s.rotate(s.installation()).Lost)
+		require.Empty(t, s.good())
+		require.Positive(t, s.restorableMs())
+
+		broken := s
+		broken.Place, broken.OpenError = nil, errOutage
+		_, err := s.installation().Watch(t.Context(), broken.Rotation)
+		require.ErrorIs(t, err, errOutage)
+		require.Zero(t, s.restorableMs())
+		require.Zero(t, s.known().Reports[0].LostMs, "an outage is no loss")
+
+		s.Place = NewFolder(memdisk.New(), "all") // the empty mount point
+		seen, err := s.installation().Watch(t.Context(), s.Rotation)
+		require.NoError(t, err)
+		require.True(t, seen.Lost)
+		require.Zero(t, s.restorableMs())
+		s.has(s.good())
+		require.Positive(t, s.restorableMs())
+		require.Positive(t, s.known().Reports[0].LostMs)
+	})
+}
+
+func TestMachinesWithTheirOwnDirectoriesEachMakeOneBackup(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		machines := []shelf{s.on("a", s.Place), s.on("b", NewFolder(memdisk.New(), "all"))}
+		for round := range 3 {
+			for _, machine := range machines {
+				done := machine.rotate(s.installation())
+				require.Equal(t, round == 0, done.Manifest != nil)
+				require.False(t, done.Lost)
+				require.NoError(t, done.Found.Problem)
+			}
+		}
+	})
+}
+
+func TestBackupsFromBeforeARestoreDoNotCount(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		lost := s.good()
+		s.stop()
+		s.cluster = s.another(1, 1)
+		s = s.on("a", s.Place)
+		s.good()
+		require.Positive(t, s.restorableMs())
+		time.Sleep(time.Second)
+		require.Empty(t, s.restore(s.Place.Below(lost), takeOver))
+		require.Zero(t, s.restorableMs(), "at once, and before the next inspection")
+		require.ErrorContains(t, s.inspect().Problem, "before the restore")
+		done := s.rotate(s.installation())
+		require.EqualValues(t, 1, done.Messages)
+		require.False(t, done.Lost)
+		require.Positive(t, s.restorableMs())
+	})
+}
+
+func TestABackupOfAnotherUnixUserStopsOnlyARestoreOfOlderData(t *testing.T) {
+	withShelf(t, 1, func(t *testing.T, s shelf) {
+		s = s.on("a", s.Place)
+		theirs := s.good()
+		b := s.on("b", s.Place).forbidding(theirs)
+		require.Contains(t, b.newest(false), "change its owner")
+		require.ErrorIs(t, b.inspect().Problem, fs.ErrPermission)
+		made := b.rotate(s.installation())
+		require.ErrorIs(t, made.Undeleted, fs.ErrPermission)
+		require.NoError(t, made.Found.Problem)
+		require.Equal(t, made.Name, b.newest(false))
+
+		a := s.forbidding(made.Name)
+		require.Regexp(t, made.Name+" may be the newest backup", a.newest(false))
+		done := a.rotate(s.installation())
+		require.Nil(t, done.Manifest, "the machines must not replace each other's backups without end")
+		require.ErrorIs(t, done.Found.Problem, fs.ErrPermission)
+	})
+}
+
+// clonesBackup turns a backup into one that a copy of the cluster has made, with a serial number and another ID.
+func (s shelf) clonesBackup(like *RotateResult, serial string) string {
+	name := "2000-01-02" + like.Name[len("2000-01-02"):strings.LastIndex(like.Name, "-")+1] + serial
+	name = strings.Replace(name, "T00", "T09", 1)
+	manifest := *like.Manifest
+	manifest.ID++
+	require.NoError(s.t, manifest.write(s.t.Context(), s.Place.Below(name)))
+	s.put(name, markGood)
+	return name
+}
+
+func TestAnOldCopyOfAClusterStopsAtBackupsThatItDoesNotKnow(t *testing.T) {
+	for name, serial := range map[string]string{"a later backup": "9", "the same serial number": "2"} {
+		t.Run(name, func(t *testing.T) {
+			withShelf(t, 1, func(t *testing.T, s shelf) {
+				s.good()
+				own := s.rotate(s.installation())
+				newer := s.clonesBackup(own, serial)
+				for range 2 {
+					_, err := s.installation().Rotate(t.Context(), s.Rotation)
+					require.ErrorIs(t, err, ErrUnknownBackup)
+					s.has(own.Name, newer)
+				}
+				require.Zero(t, s.restorableMs())
+
+				s.NewSeries = true
+				require.False(t, s.rotate(s.installation()).Lost)
+				s.NewSeries = false
+				latest := s.good()
+				s.has(own.Name, newer, latest)
+				require.Equal(t, latest, s.inspect().Name)
+				require.Positive(t, s.restorableMs())
+			})
+		})
+	}
+}
+
+func TestABackupYieldsToOneThatACloneCompletesMeanwhile(t *testing.T) {
+	withShelf(t, 1, func(t *testing.T, s shelf) {
+		own, clones := s.rotate(s.installation()), ""
+		_, err := s.installation().Rotate(t.Context(), s.with(func(operation, name string) error {
+			if operation == "create" && name == ManifestName {
+				clones = s.clonesBackup(own, "2")
+			}
+			return nil
+		}).Rotation)
+		require.ErrorIs(t, err, ErrUnknownBackup)
+		s.has(own.Name, clones)
+	})
+}
+
+func TestAnInspectionWarnsIfARestoreWouldUseAnotherCluster(t *testing.T) {
+	withShelf(t, 1, func(t *testing.T, s shelf) {
+		s.good()
+		s.stop()
+		other := shelf{s.another(1, 1).withRoot(), s.Rotation}
+		other.create("orders")
+		rival := other.good()
+		other.stop()
+		s.start()
+		require.Equal(t, rival, s.newest(false))
+		require.Contains(t, strings.Join(s.inspect().Warnings, ""), "a restore would use "+rival)
+	})
+}

@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
+)
+
+// The dated backups with one cluster ID are a series. An old snapshot or a clone of a machine has the same ID, and so
+// has a catalog that was rewound after a disaster. If such a cluster continued the series, its old data would become
+// the newest backup, and rotation would delete the newer data. So a cluster stops at a backup that it does not know.
+
+// ErrUnknownBackup means that a destination has a backup with this cluster's ID that this cluster has not made.
+var ErrUnknownBackup = errors.New("this cluster is an old copy, or a clone of it makes backups too")
+
+// checkKnown returns ErrUnknownBackup if another copy of the cluster has made the backup. It considers only backups
+// with a mark, because a restore chooses no others.
+func (d dated) checkKnown(ctx context.Context, stage string, known *catalog.Backups) error {
+	if stage != markGood && stage != markIncomplete {
+		return nil
+	}
+	isKnown := d.serial <= known.Turns.Count
+	if !isKnown && d.isRecorded(known) {
+		return nil
+	}
+	if stage == markGood && known.Tracks(d.serial) {
+		// A clone may have reached the same serial number. The caller finds out by itself if the manifest is unreadable.
+		if manifest, err := ReadManifest(ctx, d); err == nil {
+			isKnown = known.HasWritten(manifest.ID)
+		}
+	}
+	if isKnown {
+		return nil
+	}
+	return fmt.Errorf("%w: it has not made %s. To get that data back, restore it into a new cluster. To continue with "+
+		"the present data, stop any clone, and run chasqui backup once with --keep and --new-series",
+		ErrUnknownBackup, d.name)
+}
+
+// isRecorded reports whether the catalog has the backup as the latest of a destination. After a rewind of the catalog,
+// earlier releases continued with serial numbers above its count.
+func (d dated) isRecorded(known *catalog.Backups) bool {
+	began := d.began().Unix()
+	return slices.ContainsFunc(known.Turns.Places, func(p catalog.BackupPlace) bool {
+		return p.GoodMs/1000 == began || p.IncompleteMs/1000 == began
+	})
+}
+
+// checkNoClone returns ErrUnknownBackup if a clone has completed a backup while the turn wrote its own.
+func (t *turn) checkNoClone(ctx context.Context, place Place, own dated) error {
+	known, err := t.knownBackups(ctx)
+	if err != nil {
+		return err
+	}
+	names, err := place.List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range datedAmong(place, names) {
+		if d.cluster != own.cluster || d.serial < own.serial {
+			continue
+		}
+		stage, err := d.stage(ctx)
+		if err != nil {
+			continue // deleteOldest and the next inspection report it
+		}
+		if err := d.checkKnown(ctx, stage, known); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteWritten records the ID of a new backup. That must precede its mark, or a crash would leave an unknown backup.
+func (t *turn) noteWritten(ctx context.Context, manifest *Manifest) error {
+	if t.level < feature.BackupReports {
+		return nil
+	}
+	return t.persist(ctx, silenceMax, func(ctx context.Context) error {
+		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupWritten, Backup: manifest.ID})
+	})
+}
+
+// beginSeries gives the cluster a new ID for its backups.
+func (t *turn) beginSeries(ctx context.Context) error {
+	if t.level < feature.BackupReports {
+		return fmt.Errorf("no new series was begun, so use another destination for now: %w",
+			&metadata.LevelError{Level: feature.BackupReports})
+	}
+	if err := t.persist(ctx, leaseTime, func(ctx context.Context) error {
+		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.SeriesBegun, Backup: t.id})
+	}); err != nil {
+		return err
+	}
+	t.newSeries = true
+	return nil
+}

@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/level/feature"
+)
+
+// Watch is Rotate without the backup. It inspects the destination, and reports the result to the catalog, from which
+// status and metrics take it. It returns an error if no backup could be added to the destination.
+func (in *Installation) Watch(ctx context.Context, r Rotation) (*RotateResult, error) {
+	level, err := in.checkDated(ctx)
+	if err != nil {
+		return nil, err
+	}
+	done := &RotateResult{}
+	if err := in.watch(ctx, &r, level, done); err != nil {
+		return nil, err
+	}
+	if obstacle := done.Found.obstacle(); obstacle != nil {
+		return nil, obstacle
+	}
+	done.Next, done.Lacks = r.nextAfter(done.Found, in.Host.Clock.Now())
+	return done, nil
+}
+
+// watch inspects the destination and reports the result. It sets done.Found and done.Lost.
+func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done *RotateResult) (err error) {
+	if r.OpenError == nil {
+		done.Found, err = in.Inspect(ctx, r.Place)
+	} else {
+		done.Found = &Inspection{Problem: r.OpenError, unlisted: true}
+		done.Found.known, err = in.knownBackups(ctx)
+	}
+	if err != nil || level < feature.BackupReports {
+		return err
+	}
+	note := r.noteOf(done.Found, in.Host.Clock)
+	if note.Lost {
+		done.Lost = true
+	}
+	if err := in.persist(ctx, leaseTime, func(ctx context.Context) error {
+		return in.Catalog.NoteBackup(ctx, note)
+	}); err != nil {
+		return fmt.Errorf("report the state of %s: %w", r.Name, err)
+	}
+	return nil
+}
+
+// noteOf returns the report of an inspection. A loss shows by comparison with the previous report of the same machine,
+// because other machines may have other directories under the same path.
+func (r *Rotation) noteOf(found *Inspection, clock node.Clock) catalog.BackupNote {
+	cut := func(text string) string { return text[:min(len(text), catalog.BackupReportBytesMax)] }
+	report := catalog.BackupReport{Destination: cut(r.Name), Machine: cut(r.Machine), SameDisk: r.SameDisk}
+	if r.WatchEvery > 0 {
+		report.WatchMs = (2*r.WatchEvery + InspectionMax).Milliseconds()
+	}
+	note := catalog.BackupNote{Step: catalog.BackupsInspected, Backup: r.id()}
+	report.Serial = found.known.Report(report.Destination, report.Machine).Serial
+	if found.conclusive {
+		note.Lost = found.serial < report.Serial
+		report.Serial = found.serial
+	}
+	if found.Problem != nil {
+		report.Problem = found.Problem.Error()
+	} else {
+		report.Backup = found.Newest.ID
+		note.AgeMs = max(0, node.Since(clock, found.Newest.Began).Milliseconds())
+	}
+	note.Report = report
+	return note
+}
+
+// nextAfter returns when a backup is due. lacks says why the period has no good backup until then. What the destination
+// holds decides. The catalog can make a backup due earlier: it forgets its destinations when a restore ends.
+func (r *Rotation) nextAfter(found *Inspection, now time.Time) (due time.Time, lacks error) {
+	latestMs := func(times []time.Time) (ms int64) {
+		for _, began := range times {
+			if r.isPlausible(began, now) {
+				ms = max(ms, began.UnixMilli())
+			}
+		}
+		return ms
+	}
+	var held catalog.BackupPlace
+	if record := found.known.Turns.Place(r.id()); record.GoodMs != 0 || record.IncompleteMs != 0 {
+		held.GoodMs, held.IncompleteMs = latestMs(found.goodAt), latestMs(found.incompleteAt)
+	}
+	if found.known.Unfinished { // a backup would be incomplete, so the restore first gets some time to finish
+		held.IncompleteMs = max(held.IncompleteMs, found.known.RestoredMs)
+	}
+	due, good := r.next(held, now)
+	switch {
+	case good:
+		return due, nil
+	case found.known.Unfinished:
+		return due, errors.New("the restore into this cluster has not ended")
+	}
+	return due, errors.New("the latest backup is incomplete: chasqui restore --check with its full name says why")
+}
