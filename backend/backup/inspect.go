@@ -40,13 +40,13 @@ type Inspection struct {
 	conclusive bool
 	// goodAt and incompleteAt are the times in the names of the backups that count for the schedule.
 	goodAt, incompleteAt []time.Time
-	// unlisted is true if the destination cannot be listed.
-	unlisted bool
+	// failed is true if the inspection has failed before it could look at a backup.
+	failed bool
 }
 
 // obstacle returns why no backup can be added to the destination, or nil.
 func (found *Inspection) obstacle() error {
-	if found.unlisted || errors.Is(found.Problem, ErrUnknownBackup) {
+	if found.failed || errors.Is(found.Problem, ErrUnknownBackup) {
 		return found.Problem
 	}
 	return nil
@@ -68,7 +68,7 @@ func (in *Installation) Inspect(ctx context.Context, place Place) (*Inspection, 
 			return nil, context.Cause(ctx)
 		}
 		flawless := found.Problem == nil && len(found.Warnings) == 0
-		if flawless || found.unlisted || attempt == inspectionsMax {
+		if flawless || found.failed || attempt == inspectionsMax {
 			return found, nil
 		}
 		// Another machine may have added a backup meanwhile, and deleted the backup that was being inspected.
@@ -95,7 +95,7 @@ func (in *Installation) inspectOnce(ctx context.Context, place Place, known *cat
 	found := &Inspection{known: known}
 	names, err := place.List(ctx)
 	if err != nil {
-		found.Problem, found.unlisted = fmt.Errorf("list the destination: %w", err), true
+		found.Problem, found.failed = fmt.Errorf("list the destination: %w", err), true
 		return found
 	}
 	if slices.Contains(names, ManifestName) {
@@ -108,6 +108,12 @@ func (in *Installation) inspectOnce(ctx context.Context, place Place, known *cat
 			own = append(own, d)
 		} else {
 			others = append(others, d)
+		}
+	}
+	if known.Turns.Cluster == 0 {
+		if found.Problem = in.checkNoOriginal(ctx, others); found.Problem != nil {
+			found.failed = !errors.Is(found.Problem, ErrUnknownBackup)
+			return found
 		}
 	}
 	in.findNewest(ctx, own, found)

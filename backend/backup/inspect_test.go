@@ -249,3 +249,32 @@ func TestAnInspectionWarnsIfARestoreWouldUseAnotherCluster(t *testing.T) {
 		require.Contains(t, strings.Join(s.inspect().Warnings, ""), "a restore would use "+rival)
 	})
 }
+
+func TestACopyFromBeforeTheFirstBackupKnowsTheBackupsOfItsOriginal(t *testing.T) {
+	withShelf(t, 1, func(t *testing.T, s shelf) {
+		// A backup without a turn leaves the catalog without an ID, as a snapshot from before the first turn has it.
+		originals := newDated(s.Place, time.Now(), 0xabc, 1)
+		_, err := s.installation().takeUnnoted(t.Context(), originals)
+		require.NoError(t, err)
+		s.put(originals.name, markGood)
+		_, err = s.installation().Rotate(t.Context(), s.Rotation)
+		require.ErrorIs(t, err, ErrUnknownBackup)
+
+		s.stop()
+		s.cluster = s.another(1, 1)
+		require.Empty(t, s.restore(originals, takeOver))
+		s.has(originals.name, s.good())
+	})
+}
+
+func TestAStandbyMakesBackupsOnlyIfNoOtherMachineDoes(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		standby := s.on("tiebreaker", NewFolder(memdisk.New(), "all"))
+		standby.Every, standby.Standby = 10*time.Second, true
+		s.on("a", s.Place).good()
+		require.Equal(t, "a", standby.rotate(s.installation()).LeftTo)
+		standby.has()
+		time.Sleep(2 * standby.Every)
+		standby.has(standby.good())
+	})
+}

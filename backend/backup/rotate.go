@@ -28,6 +28,8 @@ type Rotation struct {
 	Every time.Duration
 	// NewSeries gives the cluster a new ID for its backups, so that all backups so far stay (series.go).
 	NewSeries bool
+	// Standby leaves the backups to other machines, as long as one of them uses the destination.
+	Standby bool
 
 	// The remaining fields are for the reports about the destination (watch.go). Machine names their author. SameDisk is
 	// true if the destination is on the file system of the data directory. WatchEvery is the time between two reports,
@@ -52,6 +54,8 @@ type RotateResult struct {
 	Found *Inspection `json:"-"`
 	// Lost is true if the destination no longer had the backup that this machine had last reported.
 	Lost bool `json:"-"`
+	// LeftTo is the machine to which a standby has left the backup, or "". Found is then nil.
+	LeftTo string `json:"left_to,omitempty"`
 }
 
 // incompletePerPeriod limits the attempts while backups are incomplete. Otherwise lasting damage would replace all
@@ -98,13 +102,18 @@ func (in *Installation) Rotate(ctx context.Context, r Rotation) (*RotateResult, 
 		return nil, err
 	}
 	done := &RotateResult{Deleted: []string{}}
+	if r.Standby {
+		if done.LeftTo, err = in.otherMachine(ctx, &r); err != nil || done.LeftTo != "" {
+			return done, err
+		}
+	}
 	isDue := func(version uint64) (bool, error) {
 		if done.Found == nil || done.Found.known.Turns.Version < version {
 			if err := in.watch(ctx, &r, level, done); err != nil {
 				return false, err
 			}
 		}
-		if r.NewSeries && !done.Found.unlisted {
+		if r.NewSeries && !done.Found.failed {
 			return true, nil
 		}
 		if obstacle := done.Found.obstacle(); obstacle != nil {

@@ -37,6 +37,10 @@ func (d dated) checkKnown(ctx context.Context, stage string, known *catalog.Back
 	if isKnown {
 		return nil
 	}
+	return d.unknown()
+}
+
+func (d dated) unknown() error {
 	return fmt.Errorf("%w: it has not made %s. To get that data back, restore it into a new cluster. To continue with "+
 		"the present data, stop any clone, and run chasqui backup once with --keep and --new-series",
 		ErrUnknownBackup, d.name)
@@ -49,6 +53,41 @@ func (d dated) isRecorded(known *catalog.Backups) bool {
 	return slices.ContainsFunc(known.Turns.Places, func(p catalog.BackupPlace) bool {
 		return p.GoodMs/1000 == began || p.IncompleteMs/1000 == began
 	})
+}
+
+// checkNoOriginal returns ErrUnknownBackup if this cluster is a copy from before the first backup of its original. It
+// has no ID for backups yet, but the original's backup has a queue that was created here at the same millisecond.
+// A queue that was restored here does not count, because it has another ImportedMs.
+func (in *Installation) checkNoOriginal(ctx context.Context, others []dated) error {
+	compared := map[uint64]bool{}
+	for _, d := range others {
+		if compared[d.cluster] {
+			continue
+		}
+		var saved records
+		manifest, err := ReadManifest(ctx, d)
+		if err == nil {
+			err = saved.read(ctx, d, &manifest.Catalog, nil)
+		}
+		if err != nil {
+			continue // a restore cannot use it either
+		}
+		compared[d.cluster] = true
+		_, shards, err := in.check(ctx)
+		if err != nil {
+			return err
+		}
+		if err := in.eachQueue(ctx, shards, func(q *catalog.Queue) error {
+			twin := saved.byName[nameOf(q)]
+			if twin != nil && twin.ID == q.ID && twin.CreatedMs == q.CreatedMs && twin.ImportedMs == q.ImportedMs {
+				return d.unknown()
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkNoClone returns ErrUnknownBackup if a clone has completed a backup while the turn wrote its own.

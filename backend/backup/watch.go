@@ -34,7 +34,7 @@ func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done 
 	if r.OpenError == nil {
 		done.Found, err = in.Inspect(ctx, r.Place)
 	} else {
-		done.Found = &Inspection{Problem: r.OpenError, unlisted: true}
+		done.Found = &Inspection{Problem: r.OpenError, failed: true}
 		done.Found.known, err = in.knownBackups(ctx)
 	}
 	if err != nil || level < feature.BackupReports {
@@ -52,10 +52,27 @@ func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done 
 	return nil
 }
 
+// otherMachine returns another machine that has reported about the destination within two periods, or "".
+func (in *Installation) otherMachine(ctx context.Context, r *Rotation) (machine string, err error) {
+	known, err := in.knownBackups(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, report := range known.Reports {
+		isRecent := node.Since(in.Host.Clock, time.UnixMilli(report.SeenMs))/2 < r.Every
+		if report.Destination == cut(r.Name) && report.Machine != cut(r.Machine) && isRecent {
+			return report.Machine, nil
+		}
+	}
+	return "", nil
+}
+
+// cut returns a text as a report stores it.
+func cut(text string) string { return text[:min(len(text), catalog.BackupReportBytesMax)] }
+
 // noteOf returns the report of an inspection. A loss shows by comparison with the previous report of the same machine,
 // because other machines may have other directories under the same path.
 func (r *Rotation) noteOf(found *Inspection, clock node.Clock) catalog.BackupNote {
-	cut := func(text string) string { return text[:min(len(text), catalog.BackupReportBytesMax)] }
 	report := catalog.BackupReport{Destination: cut(r.Name), Machine: cut(r.Machine), SameDisk: r.SameDisk}
 	if r.WatchEvery > 0 {
 		report.WatchMs = (2*r.WatchEvery + InspectionMax).Milliseconds()

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,12 +12,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/status"
+	"chasqui/node"
+	"chasqui/node/real"
 )
 
 // otherDisk returns a directory that is not on the file system of the drill.
@@ -132,4 +137,49 @@ func oldSnapshotStarts(d *drill) {
 	d.follow("backup", "backups --keep 2 "+d.says("--new-series"))
 	d.ends()
 	require.Subset(d, d.goodBackups("backups", 4), newer)
+}
+
+func TestTheStartOfAHostDoesNotLookAtItsDestination(t *testing.T) {
+	runDrill(t, "backup-fails", func(d *drill) {
+		// Only a look at the destination shows that it leads into the data directory.
+		require.NoError(d, os.Mkdir("data", 0o700))
+		require.NoError(d, os.Symlink("data", "link"))
+		d.aloneWithBackups("data", "--backup-to link/backups")
+		d.appears()
+		d.says("would be lost with the data folder")
+		require.NoDirExists(d, "data/backups")
+
+		require.NoError(d, os.Symlink(d.TempDir(), "data/elsewhere"))
+		d.aloneWithBackups("data", "--backup-to data/elsewhere/backups")
+		d.startClient()
+		d.goodBackups("data/elsewhere/backups", 1)
+		d.ends()
+	})
+}
+
+func TestAHungScheduleDoesNotBlockTheStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host, err := real.New(real.Options{Name: "host", LogOutput: io.Discard})
+		require.NoError(t, err)
+		hangs := &cli.Machine{Adapt: func(*node.Host) { <-t.Context().Done() }}
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		began := time.Now()
+		schedule := commands.BackupSchedule{BackupTo: "backups"}
+		schedule.RunBackups(ctx, &cli.Global{Stderr: io.Discard, Machine: hangs}, host, "no-such-directory")
+		require.Less(t, time.Since(began), time.Minute+5*time.Second)
+	})
+}
+
+func TestTheTimerOfATiebreakerLeavesBackupsToTheOthers(t *testing.T) {
+	skipLongDrill(t)
+	runDrill(t, "", func(d *drill) {
+		d.machine("127.0.0.3", d.found(2, "")+" --tiebreaker --zone office")
+		d.awaitCommand("queue create steady")
+		const timer = "backup backups --keep 7 --every 1d"
+		require.Contains(d, d.run(timer), "saved")
+		require.NoError(d, os.RemoveAll("backups"))
+		require.Contains(d, d.run(timer+" --data 127.0.0.3"), "a tiebreaker leaves backups to")
+		d.goodBackups("backups", 0)
+	})
 }

@@ -134,7 +134,8 @@ func TestTheReportsOfRunningHostsDecideTheAgeOfBackups(t *testing.T) {
 	require.Zero(t, restorableMs(nowMs+2*watchMs), "the report of a host that is down expires")
 	require.Equal(t, before, c.LastVersion(), "the audit trail has no reports")
 	known := c.Backups()
-	require.Equal(t, msgpack.Encode(&Backups{LatestMs: known.LatestMs}), msgpack.EncodeFor(feature.BackupReports-1, &known))
+	withoutReports := msgpack.Encode(&Backups{LatestMs: known.LatestMs})
+	require.Equal(t, withoutReports, msgpack.EncodeFor(feature.BackupReports-1, &known))
 
 	apply(&Command{Kind: KindNoteBackup, Note: BackupNote{Step: BackupMade, Backup: 9}})
 	require.EqualValues(t, nowMs-30, restorableMs(nowMs), "nobody watches that backup")

@@ -132,7 +132,9 @@ func (c *backupCommand) runDated(g *cli.Global) error {
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
 			r, release := d.open(ctx, forDatedBackups, in.Say)
 			defer release()
-			r.Keep, r.Every, r.NewSeries, r.Machine = *c.Keep, valueOr(c.Every, 0), c.NewSeries, cli.Operator()
+			machine, isTiebreaker := identify(admin)
+			r.Keep, r.Every, r.NewSeries, r.Machine = *c.Keep, valueOr(c.Every, 0), c.NewSeries, machine
+			r.Standby = isTiebreaker && c.Every != nil
 			if r.SameDisk {
 				in.Say(sameDiskWarning(c.To))
 			}
@@ -160,7 +162,21 @@ func restoreConcern(found *backup.Inspection) string {
 	return ""
 }
 
+// identify returns the name under which the command reports about a destination, and whether it runs on a tiebreaker.
+// The name includes the owner of the key, because containers may have the same host name.
+func identify(admin *access.Admin) (machine string, isTiebreaker bool) {
+	if network, ok := admin.Host.Network.(*secure.Network); ok {
+		if self, known := network.Self(); known {
+			return cli.Operator() + " as " + self.ID, network.IsTiebreaker(self.ID)
+		}
+	}
+	return cli.Operator(), false
+}
+
 func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) error {
+	if done.LeftTo != "" {
+		return cli.Show(g.Stdout, c.Output, done, nil, [][]string{{"a tiebreaker leaves backups to " + done.LeftTo}})
+	}
 	rows := [][]string{{"no backup is due before " + done.Next.Format(time.RFC3339)}}
 	if done.Manifest != nil {
 		rows = [][]string{{saved(&done.TakeResult, strings.TrimRight(c.To, "/")+"/"+done.Name)}}

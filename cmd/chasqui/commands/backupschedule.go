@@ -236,7 +236,8 @@ func (s *scheduler) succeed(done *backup.RotateResult) {
 		s.host.Problems.NoteFor(s.every, health.BackupFails, subjectOldBackups, done.Undeleted.Error())
 	}
 	if done.Lacks != nil {
-		s.host.Problems.Set(health.BackupFails, "", fmt.Sprintf("%s has no good backup of this period: %v.", s.to, done.Lacks))
+		text := fmt.Sprintf("%s has no good backup of this period: %v.", s.to, done.Lacks)
+		s.host.Problems.Set(health.BackupFails, "", text)
 	} else {
 		s.host.Problems.Clear(health.BackupFails, "")
 	}
