@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"chasqui/backend/backup"
@@ -133,4 +134,16 @@ func (s *survey) checkInspectedBackups() Check {
 		return todo(newest.describe(), backupJobRemedy)
 	}
 	return good(newest.describe())
+}
+
+// lacksKeyring reports whether a host has a problem with its keyring, or --keyring-copy would not restore a backup.
+func (s *survey) lacksKeyring() bool {
+	for _, item := range checklist {
+		if item.name != "keyring" {
+			continue
+		}
+		_, found := s.finding(func(code health.Code) bool { return slices.Contains(item.codes, code) })
+		return found || s.flags.KeyringCopy != "" && item.judge(s).Result == toDo
+	}
+	return false
 }

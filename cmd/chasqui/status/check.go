@@ -119,6 +119,9 @@ func (s *survey) judge() (report CheckReport) {
 		} else if !found {
 			check = item.judge(s)
 		}
+		if item.name == "backups" && check.Result == fine && s.lacksKeyring() {
+			check = todo(check.Text+", but its keyring may be lost", "Do what the check keyring says.")
+		}
 		check.Name = item.name
 		report.Checks = append(report.Checks, check)
 	}

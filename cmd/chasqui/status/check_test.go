@@ -125,6 +125,8 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"backups", toDo, "no restorable", inspects(backup.Inspection{Problem: backup.ErrNoBackup})},
 		{"backups", toDo, "skips", inspects(backup.Inspection{Warnings: []string{"a restore skips x"}})},
 		{"backups", toDo, "began", inspects(backup.Inspection{Newest: &backup.Manifest{Began: time.Unix(0, 0)}})},
+		{"backups", toDo, "keyring", finds(health.MessagesLocked)},
+		{"backups", toDo, "keyring", func(s *survey) { s.copyHere = true }},
 		{"backups", skipped, "", func(s *survey) { s.Backup, s.flags.Skip = nil, []string{"backups"} }},
 		{"disks", toDo, "20.0 ms on average: b", func(s *survey) { s.hosts[1].MeanSync *= 2 }},
 		{"clocks", toDo, "b is 300ms ahead", func(s *survey) { s.hosts[1].Now = s.now.Add(300 * time.Millisecond) }},
