@@ -126,11 +126,15 @@ groups:
         annotations: {summary: "{{ $value }} versions of chasqui run together for an hour."}
 
       # For daily backups. Before the first one there is no series. A host that is cut off may not know of the latest.
+      # The age is +Inf if the destination has no restorable backup, which such a host must not hide.
       - alert: BackupOld
-        expr: min by (installation) (chasqui_backup_age_seconds) > 36 * 3600
+        expr: |
+          min by (installation) (chasqui_backup_age_seconds) > 36 * 3600
+            or
+          max by (installation) (chasqui_backup_age_seconds) == +Inf
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "The last good backup of {{ $labels.installation }} began {{ $value | humanizeDuration }} ago."}
+        annotations: {summary: "The age of the newest restorable backup of {{ $labels.installation }} is {{ $value | humanizeDuration }}."}
 
   - name: chasqui-clients
     rules:

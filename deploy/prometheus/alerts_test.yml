@@ -273,6 +273,18 @@ tests:
         exp_samples: [{labels: '{alertname="BackupOld",severity="warning"}', value: 1}]
       - {eval_time: 16m, expr: *firing}
 
+  - name: the destination has no restorable backup, and one metadata host does not hear of it
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_backup_age_seconds{installation="shop",host="metadata-1"}', values: '600 Inf Inf Inf Inf Inf Inf Inf 10'}
+      - {series: 'chasqui_backup_age_seconds{installation="shop",host="metadata-2"}', values: '600+60x8'}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="BackupOld",severity="warning"}', value: 1}]
+      - {eval_time: 8m, expr: *firing}
+
   - name: 0.5 % of the requests fail, then 5 %
     interval: 10s
     input_series:
