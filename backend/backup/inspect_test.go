@@ -278,3 +278,22 @@ func TestAStandbyMakesBackupsOnlyIfNoOtherMachineDoes(t *testing.T) {
 		standby.has(standby.good())
 	})
 }
+
+func TestABackupStaysOnceOtherMachinesCanSeeItsMark(t *testing.T) {
+	withShelf(t, 1, func(t *testing.T, s shelf) {
+		first, second := s.good(), ""
+		_, err := s.installation().Rotate(t.Context(), s.with(func(operation, name string) error {
+			if operation != "create" || name != markGood {
+				return nil
+			}
+			names, err := s.Place.List(t.Context())
+			require.NoError(t, err)
+			second = datedAmong(s.Place, names)[0].name
+			s.put(second, markGood)
+			return errOutage // as a failed sync of the mark
+		}).Rotation)
+		require.ErrorIs(t, err, errOutage)
+		s.has(first, second)
+		require.Equal(t, second, s.inspect().Name)
+	})
+}

@@ -165,6 +165,10 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 		defer cancel()
+		// Only the sync of the mark may have failed. The backup is checked, and other machines may already count on it.
+		if stage, _ := d.stage(ctx); stage == markGood { // removeFrom reports a failed listing
+			return err
+		}
 		if removal := d.removeFrom(ctx, r.Place); !errors.Is(removal, ErrHung) { // which err says too
 			return errors.Join(err, removal)
 		}
