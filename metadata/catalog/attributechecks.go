@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -10,6 +11,8 @@ const (
 	pushTimeoutUsual = 30
 	// pushMargin is how many seconds before the visibility timeout a push must end, so that the message can be deleted.
 	pushMargin = 5
+	// pushBatchMax is the largest number of messages in one push, which is the limit of one receive.
+	pushBatchMax = 10
 )
 
 // PushSeconds returns how long a request with messages of the queue may take.
@@ -19,6 +22,9 @@ func (a *Attributes) PushSeconds() int {
 	}
 	return min(pushTimeoutUsual, a.VisibilityTimeout-pushMargin)
 }
+
+// PushMessagesMax returns how many messages one push in the format PushLambda or PushSQS may have.
+func (a *Attributes) PushMessagesMax() int { return cmp.Or(a.PushBatchSize, pushBatchMax) }
 
 // check checks the rules that involve several attributes. It returns the name of an attribute that breaks a rule, and
 // the reason, or "" if there is none.
@@ -109,6 +115,8 @@ func (a *Attributes) checkPush() (name, reason string) {
 		return attributeNamePushKey, "Only a queue elsewhere takes it (PushFormat sqs)."
 	case !a.forwards() && a.PushRegion != "":
 		return "PushRegion", "Only a queue elsewhere takes it (PushFormat sqs)."
+	case a.PushFormat == PushBody && a.PushBatchSize > 1:
+		return attributeNamePushBatchSize, "The PushFormat body sends one message per request, so the size must be 1."
 	}
 	return "", ""
 }

@@ -20,15 +20,16 @@ const (
 
 // Attributes that rules name.
 const (
-	attributeNameFifoQueue   = "FifoQueue"
-	attributeNamePartitions  = "Partitions"
-	attributeNameDelivery    = "Delivery"
-	attributeNameRetention   = "MessageRetentionPeriod"
-	attributeNamePushURL     = "PushUrl"
-	attributeNameSourceURL   = "SourceUrl"
-	attributeNamePushKey     = "PushKey"
-	attributeNameReplication = "Replication"
-	attributeNameTopic       = "Topic"
+	attributeNameFifoQueue     = "FifoQueue"
+	attributeNamePartitions    = "Partitions"
+	attributeNameDelivery      = "Delivery"
+	attributeNameRetention     = "MessageRetentionPeriod"
+	attributeNamePushURL       = "PushUrl"
+	attributeNameSourceURL     = "SourceUrl"
+	attributeNamePushKey       = "PushKey"
+	attributeNamePushBatchSize = "PushBatchSize"
+	attributeNameReplication   = "Replication"
+	attributeNameTopic         = "Topic"
 )
 
 // Values of Delivery. Package backend/queue says what each of them means.
@@ -131,6 +132,8 @@ type Attributes struct {
 	SourceRegion, PushRegion string
 	// SourceLook is when it was last asked whether the source is empty without markers, in seconds since 1970, or "".
 	SourceLook string
+	// PushBatchSize is the largest number of messages in one push, or 0 if it is not set: see PushMessagesMax.
+	PushBatchSize int
 }
 
 // Attribute is a row of the table of attributes. What requests, files, commands, documents and tests must know of an
@@ -211,7 +214,7 @@ var attributes = withFields([]Attribute{
 	{Name: attributeNamePushURL,
 		Help: "[HTTP server](push.md) that gets the messages, if the operator allows it (`--push-allow`)"},
 	{Name: "PushFormat", usual: PushBody, Values: []string{PushBody, PushLambda, PushSQS},
-		Help: "`body`: one message for each request; `lambda`: up to ten, as AWS Lambda gets them; `sqs`: [a queue " +
+		Help: "`body`: one message for each request; `lambda`: a batch, as AWS Lambda gets it; `sqs`: [a queue " +
 			"elsewhere](push.md#a-queue-elsewhere)"},
 	{Name: "PushConcurrency", Least: 1, Most: 1000, usual: 10,
 		Help: "maximum number of concurrent pushes. Lambda's emulator needs 1"},
@@ -275,6 +278,10 @@ var attributes = withFields([]Attribute{
 		level: feature.SourceOptions,
 		Help: "`chasqui move end` sets it to the current time. This pauses markers, so that the source can " +
 			"become empty"},
+	{Name: attributeNamePushBatchSize, Least: 1, Most: pushBatchMax, level: feature.PushBatchSize,
+		Form: "It is a number of messages from 1 to 10.",
+		Help: "maximum number of messages in one push, like the `BatchSize` of a Lambda event source mapping. Not " +
+			"set: 10. The format `body` allows only 1"},
 })
 
 // exclusions are attributes that some queues cannot have. Hosts remember the answer to a request, and must have the

@@ -146,6 +146,7 @@ func (d *drawer) work() {
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
 		plan.Network = workload.DrawNetwork(random, d.Offers())
 		if !released {
+			workload.DrawBatchSizes(&plan.Network, world.Stream(seed, "draw/batch-sizes"))
 			workload.DrawRedrives(&plan.Network, world.Stream(seed, "draw/redrives"))
 			workload.DrawSignatures(&plan.Network, world.Stream(seed, "draw/signatures"))
 			workload.DrawStrays(&plan.Network, world.Stream(seed, "draw/strays"))

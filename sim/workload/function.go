@@ -2,6 +2,7 @@ package workload
 
 import (
 	"encoding/json"
+	"math/rand/v2"
 	"net/http"
 	"strconv"
 )
@@ -13,6 +14,16 @@ var crashes = []rawAnswer{
 	{body: "Task timed out after 3.00 seconds"},
 	{body: ""},
 	{body: `{"batchItemFailures":[{"itemIdentifier":"unknown"}]}`},
+}
+
+// DrawBatchSizes gives most functions of a network a batch size below the default.
+func DrawBatchSizes(n *Network, random *rand.Rand) {
+	sizes := []int{0, 1, 1, 2, 3, 7}
+	for i := range n.Edges {
+		if e := &n.Edges[i]; e.Kind == PushEdge && e.Format == lambdaFormat {
+			e.BatchSize = sizes[random.IntN(len(sizes))]
+		}
+	}
 }
 
 // invoked is a function of AWS Lambda. It may crash at its first message. After a failure on a FIFO queue it accepts
@@ -27,6 +38,9 @@ func (a *application) invoked(env Env, e *edge, body []byte) (status int, answer
 	}
 	if err := json.Unmarshal(body, &event); err != nil {
 		return a.wrong(env, "an event that cannot be read: %v", err)
+	}
+	if e.BatchSize > 0 && len(event.Records) > e.BatchSize {
+		return a.wrong(env, "%d records from %s, whose batch size is %d", len(event.Records), e.From, e.BatchSize)
 	}
 	var failures []map[string]string
 	crashed, forgets, failedGroups := false, e.from.fifo() && a.random.IntN(2) == 0, map[string]bool{}

@@ -95,6 +95,8 @@ type Edge struct {
 	Largest bool `json:"largest,omitempty"`
 	// Format is the ChasquiWebhookFormat or the ChasquiPushFormat.
 	Format string `json:"format,omitempty"`
+	// BatchSize is the ChasquiPushBatchSize of a function, or 0 if the queue does not set it.
+	BatchSize int `json:"batchSize,omitempty"`
 	// Source is the queue elsewhere, and ChangeMs when the first of its producers changes to the queue here.
 	Source   *Source `json:"source,omitempty"`
 	ChangeMs int     `json:"changeMs,omitempty"`

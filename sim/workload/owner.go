@@ -200,6 +200,9 @@ func (o *owner) queueAttributes() map[string]string {
 		case e.Kind == PushEdge && e.Format != "":
 			more["ChasquiPushFormat"] = e.Format
 		}
+		if e.BatchSize > 0 {
+			more["ChasquiPushBatchSize"] = strconv.Itoa(e.BatchSize)
+		}
 		if e.Signed {
 			more["ChasquiPushSecret"] = standardSecret
 		}

@@ -107,6 +107,10 @@ func levelCheck(say func(string)) func(int, []*catalog.Queue, []*catalog.Identit
 				return fmt.Errorf("nothing was restored, because earlier versions cannot read a filter of %s: %w", name,
 					&metadata.LevelError{Level: feature.WildcardFilters})
 			}
+			if level < feature.PushBatchSize && q.Attributes.PushBatchSize != 0 {
+				return fmt.Errorf("nothing was restored, because earlier versions ignore the ChasquiPushBatchSize of %s: %w",
+					name, &metadata.LevelError{Level: feature.PushBatchSize})
+			}
 			warn(name, q.Attributes.Policy, kind)
 		}
 		for _, i := range identities {

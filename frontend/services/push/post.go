@@ -190,6 +190,9 @@ func (q *queue) keep(ctx context.Context, record *catalog.Queue, messages []prot
 		if is.PushUrl != was.PushUrl || is.PushFormat != was.PushFormat || is.PushKey != was.PushKey {
 			return false, false
 		}
+		if inBatches(latest) && len(messages) > is.PushMessagesMax() { // the batch size was lowered during the wait
+			return false, false
+		}
 		if !is.Paused || is.PushFormat == catalog.PushSQS {
 			return true, is.Paused
 		}

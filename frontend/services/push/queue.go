@@ -156,8 +156,15 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	}
 	sheds := most == 0 // the subscriber cannot take the overdue messages
 	switch {
-	case sheds, inBatches(record) && !q.isolates():
+	case sheds:
 		most = batchMax
+	case inBatches(record) && !q.isolates():
+		requests := most
+		if record.FIFO { // concurrent requests could split a message group
+			requests = 1
+		}
+		batchSize := record.Attributes.PushMessagesMax()
+		most = min(requests, batchMax/batchSize) * batchSize
 	case inBatches(record), record.FIFO && !isFeed(record.Name):
 		most = 1 // several could be of one group, and would have to wait for one another
 	}
@@ -189,8 +196,11 @@ func (q *queue) step(ctx, lasting context.Context) error {
 func (q *queue) dispatch(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, rate int,
 	until time.Time) {
 	each := 1
-	if inBatches(record) || isFeed(record.Name) {
+	switch {
+	case isFeed(record.Name):
 		each = batchMax
+	case inBatches(record):
+		each = record.Attributes.PushMessagesMax()
 	}
 	for part := range slices.Chunk(messages, cmp.Or(rate, batchMax)) {
 		if rate > 0 {

@@ -43,9 +43,9 @@ is deleted. So the command can be repeated. A file of queues:
           orders: {raw: true, filter: {country: [DE, FR]}, deadLetter: orders-dead}
 
 Attributes have the names of the SQS API, or the same with a small first letter. Shorter names are delay, receiveMessageWait,
-delivery, deletionProtection, partitions, pushUrl, pushFormat, pushConcurrency, pushTimeout, and those of logs: retention,
-retentionPeriod, retentionBytes, log and start. "dlq: none" removes the dead-letter queue. The files of ElasticMQ, GoAWS and local-sns
-are read too, and warnings say what SQS and SNS lack.
+delivery, deletionProtection, partitions, pushUrl, pushFormat, pushBatchSize, pushConcurrency, pushTimeout, and those of logs:
+retention, retentionPeriod, retentionBytes, log and start. "dlq: none" removes the dead-letter queue. The files of ElasticMQ, GoAWS and
+local-sns are read too, and warnings say what SQS and SNS lack.
 "chasqui dev" and "chasqui up" do all this at each start with --queues FILE, or with "queues:" in the file of --config.
 
 Examples:
