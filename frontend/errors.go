@@ -314,6 +314,13 @@ const (
 	retryAfterMs      = "1000"
 )
 
+// sdkRetriesByCode reports whether the SDKs of AWS have an error code in their lists of throttling and transient
+// errors. They retry ServiceUnavailable only because of its status. Debug builds of the SDK for Rust panic if a code
+// outside these lists comes with x-amz-retry-after.
+func sdkRetriesByCode(code string) bool {
+	return code == apierror.Throttled.Code || code == apierror.RequestTimeout.Code || code == "Throttling"
+}
+
 // writeErrorHeaders sets the header fields of an error's answer.
 func writeErrorHeaders(header http.Header, codec protocol.Codec, fault *protocol.Fault) {
 	if codec == (protocol.JSON{}) {
@@ -324,8 +331,10 @@ func writeErrorHeaders(header http.Header, codec protocol.Codec, fault *protocol
 		}
 		header["x-amzn-query-error"] = []string{fault.Code + side}
 	}
-	if fault.Temporary { // Vector drops its events after a status 4xx without these fields
+	if fault.Temporary {
 		header["Retry-After"] = []string{retryAfterSeconds}
+	}
+	if fault.Temporary && sdkRetriesByCode(fault.Code) { // Vector drops its events after a status 4xx without this field
 		header["x-amz-retry-after"] = []string{retryAfterMs}
 	}
 }

@@ -181,7 +181,7 @@ func TestOutcomesAtTheEdge(t *testing.T) {
 		answer := s.Send("GetQueueUrl", `{"QueueName":"q"}`)
 		require.Equal(t, notDone, s.Failure(answer))
 		require.Equal(t, []string{"1"}, answer.Header["Retry-After"])
-		require.Equal(t, []string{"1000"}, answer.Header["x-amz-retry-after"], "SDKs of AWS look at this one")
+		require.Empty(t, answer.Header["x-amz-retry-after"], "debug builds of the SDK for Rust would panic")
 		require.Equal(t, []string{"ServiceUnavailable;Receiver"}, answer.Header["x-amzn-query-error"])
 	})
 	t.Run("slot is full", func(t *testing.T) {

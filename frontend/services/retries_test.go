@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
@@ -74,12 +77,28 @@ func newSDKWorld(t *testing.T) *sdkWorld {
 	return s
 }
 
-// requireRetried makes a call that fails. Log shippers switch the retries of their SDK off, and look at a header.
+// codesOfRustSDK are the throttling and transient errors that the SDK for Rust lists. Its debug builds assert that no
+// other error has x-amz-retry-after.
+var codesOfRustSDK = strings.Fields(`Throttling ThrottlingException ThrottledException RequestThrottledException
+	TooManyRequestsException ProvisionedThroughputExceededException TransactionInProgressException RequestLimitExceeded
+	BandwidthLimitExceeded LimitExceededException RequestThrottled SlowDown PriorRequestNotComplete
+	EC2ThrottledException RequestTimeout RequestTimeoutException`)
+
+// requireRetried makes a call that fails. Log shippers switch the retries of their SDK off, and retry only after a
+// status 5xx or a response with x-amz-retry-after.
 func requireRetried[In, Out, Option any](s *sdkWorld, call func(context.Context, In, ...Option) (Out, error), in In) {
 	s.T.Helper()
 	_, err := call(s.T.Context(), in)
 	require.ErrorAs(s.T, err, new(*retry.MaxAttemptsError), "%T", in)
-	require.NotEmpty(s.T, s.latest.Get("x-amz-retry-after"), "%T: %v", in, err)
+	require.NotEmpty(s.T, s.latest.Get("Retry-After"), "%T: %v", in, err)
+	var rejection smithy.APIError
+	require.ErrorAs(s.T, err, &rejection)
+	if slices.Contains(codesOfRustSDK, rejection.ErrorCode()) {
+		require.Equal(s.T, "1000", s.latest.Get("x-amz-retry-after"), "%T: %v", in, err)
+	} else {
+		require.Equal(s.T, "ServiceUnavailable", rejection.ErrorCode())
+		require.Empty(s.T, s.latest.Get("x-amz-retry-after"), "%T: %v", in, err)
+	}
 }
 
 func (s *sdkWorld) requireMessagesRetried() {
