@@ -60,8 +60,8 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 		return nil, err
 	}
 	request := metadata.CreateRequest{Account: c.account, Name: q.QueueName, Attributes: patch.Values,
-		Given: patch.Given, Tags: tags}
-	record, err := s.catalog.CreateQueue(ctx, request)
+		Given: patch.Given, Tags: c.markImplicitRetention(tags)}
+	record, err := s.createOrMatch(ctx, &request)
 	// The queue may be a restored copy, or from before feature.PolicyUserIDs.
 	for _, other := range []string{catalog.PolicyForCopy(patch.Values.Policy), byNames} {
 		var exists *metadata.QueueExistsError
@@ -356,8 +356,11 @@ func (s *Server) setQueueAttributes(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	return s.change(ctx, c, metadata.SetRequest{Account: account, Name: name, Attributes: patch.Values,
-		Given: patch.Given})
+	request := metadata.SetRequest{Account: account, Name: name, Attributes: patch.Values, Given: patch.Given}
+	if err := s.endImplicitRetention(ctx, &request); err != nil {
+		return nil, err
+	}
+	return s.change(ctx, c, request)
 }
 
 // patchOf checks new attributes of a queue, and returns the change of its record.

@@ -11,8 +11,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend/protocol"
 )
 
 // QueueURL returns the URL of a queue given by its name, or by its URL.
@@ -173,13 +175,19 @@ func (c *Connection) Queues(ctx context.Context, prefix string) (urls []string, 
 // DeadLetterRetention, the most that SQS takes: the time that a message has spent in its source counts too.
 const RetentionAttribute, DeadLetterRetention = "MessageRetentionPeriod", "1209600"
 
+// ImplicitRetention is the option of Create for a queue with DeadLetterRetention. The queue then also accepts a later
+// CreateQueue with the default retention.
+func ImplicitRetention(o *sqs.Options) {
+	o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue(protocol.ImplicitRetentionHeader, "true"))
+}
+
 // ProvideDeadLetterQueue returns the ARN of a queue, which it creates if there is none.
 func (c *Connection) ProvideDeadLetterQueue(ctx context.Context, name string) (*string, error) {
 	arn, err := c.QueueARN(ctx, name)
 	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(name, "://") {
 		return arn, err
 	}
-	_, refusal := c.Create(ctx, name, map[string]string{RetentionAttribute: DeadLetterRetention}, nil)
+	_, refusal := c.Create(ctx, name, map[string]string{RetentionAttribute: DeadLetterRetention}, nil, ImplicitRetention)
 	if arn, err = c.QueueARN(ctx, name); err != nil { // another client may have created the queue first
 		return nil, cmp.Or(refusal, err)
 	}
@@ -187,14 +195,16 @@ func (c *Connection) ProvideDeadLetterQueue(ctx context.Context, name string) (*
 }
 
 // Create creates a queue, a FIFO queue if the name ends so, and returns its URL.
-func (c *Connection) Create(ctx context.Context, name string, attributes, tags map[string]string) (string, error) {
+func (c *Connection) Create(ctx context.Context, name string, attributes, tags map[string]string,
+	options ...func(*sqs.Options)) (string, error) {
 	if strings.HasSuffix(name, ".fifo") && attributes["FifoQueue"] == "" {
 		if attributes = maps.Clone(attributes); attributes == nil {
 			attributes = map[string]string{}
 		}
 		attributes["FifoQueue"] = "true"
 	}
-	created, err := c.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: &name, Attributes: attributes, Tags: tags})
+	request := &sqs.CreateQueueInput{QueueName: &name, Attributes: attributes, Tags: tags}
+	created, err := c.CreateQueue(ctx, request, options...)
 	if err != nil {
 		return "", c.Explain("create queue "+name, err)
 	}

@@ -161,7 +161,11 @@ func (q *appliedQueue) fail(state string, why error) {
 
 // createDeclared creates a queue with its attributes and tags.
 func createDeclared(ctx context.Context, c *access.Connection, q *appliedQueue) error {
-	url, err := c.Create(ctx, q.Name, q.left.Attributes, q.left.Tags)
+	var options []func(*sqs.Options)
+	if q.source != "" { // the file only names this dead-letter queue
+		options = append(options, access.ImplicitRetention)
+	}
+	url, err := c.Create(ctx, q.Name, q.left.Attributes, q.left.Tags, options...)
 	if err == nil {
 		q.State, q.url = stateCreated, &url
 	}

@@ -43,7 +43,8 @@ async function redrivePolicy(view, account, fifo, dead, receives) {
 
 // createDeadLetterQueue creates a queue with the longest retention, because the time that a message has spent in its source counts too.
 export const createDeadLetterQueue = (account, QueueName, fifo) => act('CreateQueue',
-  { QueueName, Attributes: { MessageRetentionPeriod: secondsIn('14d'), ...(fifo && { FifoQueue: 'true' }) } }, { account });
+  { QueueName, Attributes: { MessageRetentionPeriod: secondsIn('14d'), ...(fifo && { FifoQueue: 'true' }) } },
+  { account, headers: { 'Chasqui-Implicit-Retention': 'true' } });
 
 const arnOf = (view, account, name) => `arn:aws:sqs:${view.me.region}:${account}:${name}`;
 
