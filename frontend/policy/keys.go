@@ -43,6 +43,8 @@ const (
 	// KeyProvider has the ARN of the issuer whose token a caller shows. Only trust policies see it: a session does not
 	// remember its issuer.
 	KeyProvider = "aws:federatedprovider"
+	// KeyRoleAuthorized says whether a claim of the caller's token lists the role. Only trust policies see it.
+	KeyRoleAuthorized = "sts:roleauthorizedbyidp"
 )
 
 // commonServices are other services of AWS whose keys often stand in statements about all actions. Any other word
@@ -56,7 +58,14 @@ var commonServices = []string{
 // AWS fills and chasqui does not.
 func (p *Policy) HasUnknownKeys() bool { return p.hasUnknownKeys }
 
-// unknownKeysOf returns such keys of a statement.
+// TestsKey reports whether a condition of the policy has a key, which is in lower case.
+func (p *Policy) TestsKey(key string) bool {
+	return slices.ContainsFunc(p.statements, func(s statement) bool {
+		return slices.ContainsFunc(s.conditions, func(c condition) bool { return c.key == key })
+	})
+}
+
+// unknownKeysOf returns the keys of a statement that no request ever has.
 func (p *Policy) unknownKeysOf(s *statement) (keys []string) {
 	if p.kind == OfRole && !s.isAbout(STS) { // such as sts:TagSession
 		return nil
@@ -79,6 +88,8 @@ func (s *statement) knows(key string, kind Kind) bool {
 		return false
 	case key == KeyProvider:
 		return kind == OfRole
+	case key == KeyRoleAuthorized:
+		return kind == OfRole && s.covers("sts:assumerolewithwebidentity")
 	case service == "aws":
 		return isTag(key) || slices.Contains(filledKeys, key) || slices.Contains(elsewhereKeys, key)
 	case service == sqs:

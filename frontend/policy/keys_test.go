@@ -24,9 +24,9 @@ func TestWhichPoliciesMayHaveAKey(t *testing.T) {
 		"sqs:ChasquiSchedule": {OfQueue, OfUser}, "sns:Endpoint": {OfTopic, OfUser}, "sns:Protocol": {OfTopic, OfUser},
 		"sts:RoleSessionName": {OfRole, OfUser}, "iam:ResourceTag/a": {OfRole, OfUser}, "aws:FederatedProvider": {OfRole},
 		"t.example:sub": {OfRole}, "T.example/:sub": {OfRole}, "t.example:oaud": {OfRole}, "t.example:a:b": {OfRole},
-		"kms:ViaService": {OfUser}, "sts:ExternalId": {OfRole, OfUser},
+		"kms:ViaService": {OfUser}, "sts:ExternalId": {OfRole, OfUser}, "sts:RoleAuthorizedByIdp": {OfRole},
 
-		"sts:SourceIdentity": nil, "sts:TransitiveTagKeys": nil, "sts:RoleAuthorizedByIdp": nil,
+		"sts:SourceIdentity": nil, "sts:TransitiveTagKeys": nil,
 		"saml:sub": nil, "accounts.google.com:sub": nil, "aws:SourceOrgPaths": nil, "aws:PrincipalOrgPaths": nil,
 		"aws:ResourceOrgPaths": nil, "sts:RoleSesionName": nil, "sns:Protocoll": nil, "sqs:Schedule": nil,
 		"asw:SourceIp": nil, "SourceIp": nil, "aws:ResourceTag/": nil, "iam:ResourceTag/": nil, "t.example:": nil,

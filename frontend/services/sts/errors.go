@@ -77,6 +77,16 @@ func checkLength(text protocol.Optional[string], parameter string, least, most i
 	return nil
 }
 
+func checkSessionName(name protocol.Optional[string]) error {
+	if err := checkLength(name, "roleSessionName", nameBytesMin, nameBytesMax); err != nil {
+		return err
+	}
+	if !sessionName.MatchString(name.Value) {
+		return invalid("'"+name.Value+"'", "roleSessionName", `satisfy regular expression pattern: [\w+=,.@-]*`)
+	}
+	return nil
+}
+
 // checkExternalID does not repeat the value, because errors get into the log.
 func checkExternalID(text protocol.Optional[string]) error {
 	if !text.Set {

@@ -120,7 +120,10 @@ func (c *caller) noteWanted(wanted *Session) {
 	if wanted.Role != "" {
 		c.wantedRole = apierror.Shorten(wanted.Role)
 		role := catalog.IdentityID{Account: wanted.Account, User: catalog.RoleUser(c.wantedRole)}
-		c.log("role", role.String(), "session", wanted.Name)
+		c.log("role", role.String())
+	}
+	if wanted.Role != "" && wanted.Name != "" {
+		c.log("session", wanted.Name)
 	}
 }
 
@@ -199,7 +202,7 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 			fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
 				wanted.Length, longest))
 	}
-	wanted.Length = min(wanted.Length, longest)
+	wanted.Length = min(wanted.Length, longest, cmp.Or(wanted.LengthMax, longest))
 	if err := checkSessionPolicy(wanted.Policy); err != nil {
 		return nil, err
 	}

@@ -24,12 +24,12 @@ type WebRequest struct {
 	WebIdentityToken protocol.Optional[string]
 }
 
-// Session checks the request.
+// Session checks the request. The session has no name yet if the request leaves that to the token.
 func (q *WebRequest) Session() (Session, error) {
 	if err := checkLength(q.WebIdentityToken, "webIdentityToken", tokenBytesMin, tokenBytesMax); err != nil {
 		return Session{}, err
 	}
-	s, err := q.SessionRequest.Session()
+	s, err := q.session(q.RoleSessionName.Set)
 	if err == nil && q.ExternalId.Set {
 		err = &Error{ValidationError, "Only AssumeRole has the parameter ExternalId."}
 	}
@@ -43,6 +43,8 @@ type Session struct {
 	// Length is what the client asks for if Asked is set, and otherwise the usual length.
 	Length time.Duration
 	Asked  bool
+	// LengthMax is the limit that the caller's token sets, or 0.
+	LengthMax time.Duration
 	// ExternalID is a text that a trust policy may demand, or "".
 	ExternalID string
 	// Policy limits the rights of the role, unless it is empty.
@@ -50,17 +52,18 @@ type Session struct {
 }
 
 // Session checks the request. Errors are *Error. Then the result has what was found valid before.
-func (q *SessionRequest) Session() (s Session, err error) {
+func (q *SessionRequest) Session() (Session, error) { return q.session(true) }
+
+func (q *SessionRequest) session(needsName bool) (s Session, err error) {
 	if err := checkLength(q.RoleArn, "roleArn", arnBytesMin, arnBytesMax); err != nil {
 		return s, err
 	}
-	if err := checkLength(q.RoleSessionName, "roleSessionName", nameBytesMin, nameBytesMax); err != nil {
-		return s, err
+	if needsName {
+		if err := checkSessionName(q.RoleSessionName); err != nil {
+			return s, err
+		}
 	}
 	s.Name = q.RoleSessionName.Value
-	if !sessionName.MatchString(s.Name) {
-		return s, invalid("'"+s.Name+"'", "roleSessionName", `satisfy regular expression pattern: [\w+=,.@-]*`)
-	}
 	if s.Account, s.Role, err = parseRole(q.RoleArn.Value); err != nil {
 		return s, err
 	}

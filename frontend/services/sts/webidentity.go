@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strconv"
 	"strings"
 
 	"chasqui/frontend/apierror"
@@ -22,6 +24,7 @@ func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 		return nil, err
 	}
 	if h.isOpen() {
+		wanted.Name = cmp.Or(wanted.Name, "any") // the token is not read, and may have the name
 		return openSession(&wanted, h.frontend.Host.Clock), nil
 	}
 	if h.config.Issuers == nil {
@@ -39,10 +42,21 @@ func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 		return nil, refusedToken(c, err)
 	}
 	c.log("issuer", token.Issuer, "subject", apierror.Shorten(token.Subject))
+	limits, err := token.SessionLimits()
+	if err != nil {
+		return nil, refusedToken(c, err)
+	}
+	if err := applyLimits(&wanted, q, limits); err != nil {
+		return nil, err
+	}
+	if !q.RoleSessionName.Set {
+		c.log("session", wanted.Name)
+	}
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := h.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
 		request.Principal = policy.Principal{Provider: provider}
 		c.conditions[policy.KeyProvider] = []string{provider}
+		c.conditions[policy.KeyRoleAuthorized] = []string{strconv.FormatBool(len(limits.Roles) > 0)}
 		if strings.HasSuffix(token.Issuer, "/") { // AWS keeps the slash
 			c.conditions[policy.KeyProvider] = []string{provider, provider + "/"}
 		}
@@ -60,6 +74,25 @@ func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	answer.SubjectFromWebIdentityToken, answer.Provider = token.Subject, provider
 	answer.Audience = h.config.Issuers.Audience()
 	return answer, nil
+}
+
+// applyLimits restricts a session to what the token's issuer allows, or rejects the request.
+func applyLimits(wanted *Session, q *WebRequest, limits webtoken.SessionLimits) error {
+	if len(limits.Roles) > 0 && !slices.Contains(limits.Roles, q.RoleArn.Value) {
+		return &Error{InvalidIdentityToken, "The claim " + webtoken.RolesClaim + " does not list the requested role."}
+	}
+	wanted.LengthMax = limits.Duration
+	switch {
+	case limits.Name == "":
+		return checkSessionName(q.RoleSessionName)
+	case checkSessionName(protocol.Some(limits.Name)) != nil:
+		return &Error{InvalidIdentityToken,
+			"The claim " + webtoken.SessionNameClaim + " must have 2 to 64 letters, digits or characters of _+=,.@-."}
+	case q.RoleSessionName.Set && q.RoleSessionName.Value != limits.Name:
+		return &Error{ValidationError, "RoleSessionName differs from the claim " + webtoken.SessionNameClaim + "."}
+	}
+	wanted.Name = limits.Name
+	return nil
 }
 
 // refusedToken words why a web identity token is refused.

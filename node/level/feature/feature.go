@@ -231,4 +231,6 @@ const (
 	// BackupReports lets the catalog keep what machines find in the destinations of backups, and the IDs of its latest
 	// backups. It also lets a cluster begin a new series of backups.
 	BackupReports = 12
+	// AuthorizedRoles lets trust policies test sts:RoleAuthorizedByIdp. Earlier frontends would ignore such a Deny.
+	AuthorizedRoles = 12
 )
