@@ -12,7 +12,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/peek"
-	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -34,10 +33,6 @@ const (
 	// this way, which would push all other events out of the stored trail.
 	copiedHeader = "Chasqui-Copied"
 )
-
-// removeSearchMax is how many of a queue's oldest messages are searched for an ID, besides those that were received
-// before. A queue with a retry delay has as many of these as fit into memory.
-const removeSearchMax = queue.InFlightMax
 
 // removeForVisitor removes a message by the handle of a peek. done is false if an ordinary delete will do.
 func (s *Server) removeForVisitor(ctx context.Context, c *caller, receipt string) (done bool, err error) {
@@ -86,31 +81,15 @@ func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Remov
 		return fmt.Errorf("look up queue %s: %w", request.Queue, err)
 	}
 	actor := &catalog.Actor{Operator: cmp.Or(request.Operator, by.ID), Host: by.ID}
-	after := map[int]uint64{}
-	for read := 0; read < removeSearchMax; {
-		page, err := s.partitions.Peek(ctx, record, after, queue.PeekMax)
-		if err != nil {
-			return err
-		}
-		if len(page) == 0 {
-			break
-		}
-		for i := range page {
-			m := &page[i]
-			if protocol.MessageID(m.MessageID).String() == request.ID {
-				err = s.remove(ctx, s.partitions, actor, record, m, removalOptions{deadLetter: request.DeadLetter})
-				if errors.Is(err, apierror.ErrNoAudit) {
-					err = peek.Refusal("the log of " + s.host.Name + " does not take the audit record. See chasqui status")
-				}
-				return err
-			}
-			if after[m.Partition] = m.Seq; m.Receive == 0 {
-				read++
-			}
-		}
+	m, err := s.findMessage(ctx, record, request.ID)
+	if err != nil {
+		return err
 	}
-	return fmt.Errorf("%w: %s is not among the oldest messages of queue %s. A message that waits on the disk can "+
-		"be removed once consumers have reached it", peek.ErrNoMessage, request.ID, record.Name)
+	err = s.remove(ctx, s.partitions, actor, record, m, removalOptions{deadLetter: request.DeadLetter})
+	if errors.Is(err, apierror.ErrNoAudit) {
+		return peek.Refusal("the log of " + s.host.Name + " does not take the audit record. See chasqui status")
+	}
+	return err
 }
 
 const errMessageChanged peek.Refusal = "the message has just been received, deleted or moved. Try again"
@@ -141,6 +120,8 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	switch {
 	case m.Schedule != "":
 		return peek.Refusal("the message is a schedule, which chasqui schedule rm ends")
+	case queue.IsSpilled(m.Seq):
+		return peek.Refusal("it waits in a backlog on the disk, and can be removed once consumers have reached it")
 	case m.Seq&queue.NotLoadedBit != 0 && record.LogID != 0:
 		return peek.Refusal("no consumer has reached this message of the log yet")
 	case deadLetter && record.Attributes.RedrivePolicy == "":

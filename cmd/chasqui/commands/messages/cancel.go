@@ -27,7 +27,8 @@ type cancelCommand struct {
 // Help is shown by chasqui msg cancel --help.
 func (*cancelCommand) Help() string {
 	return `A message can be cancelled until its delay is over. Exit code 3 means that some are not among the delayed messages of the queue: they
-are due, or were never there. A frontend finds the messages, so on another machine than the cluster's, name one with --control.
+are due, or were never there. A message with a short delay in a long backlog on the disk cannot be cancelled, and the exit code is 1.
+A frontend finds the messages, so on another machine than the cluster's, name one with --control.
 
 Example:
 
@@ -66,10 +67,43 @@ func (c *cancelCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 		g.Stdout, m.Output, map[string]any{"cancelled": cancelled}, nil,
 		[][]string{{fmt.Sprintf("cancelled %d", cancelled)}},
 	)
-	if len(left) > 0 {
-		err = errors.Join(err, cli.NotFound("queue %s has no delayed message %s", c.Queue, strings.Join(left, ", ")))
+	if len(left) == 0 {
+		return err
 	}
-	return err
+	backlog := &peek.Request{Account: access.AccountOf(*url), Queue: access.QueueName(*url), Backlog: true, Most: peekMax}
+	return errors.Join(err, whyNotCancelled(c.Queue, left, func() ([]peek.Message, error) {
+		return look(ctx, admin, &c.FrontendFlags, backlog)
+	}))
+}
+
+// backlogPagesMax bounds the search of a backlog on the disk. A page has up to 1 MiB.
+const backlogPagesMax = 200
+
+// whyNotCancelled returns the error for messages that have no handle. A message with a short delay can be in a backlog
+// on the disk, where it cannot be deleted. nextPage reads that backlog.
+func whyNotCancelled(queue string, ids []string, nextPage func() ([]peek.Message, error)) error {
+	list := strings.Join(ids, ", ")
+	due := 0
+	for range backlogPagesMax {
+		page, err := nextPage()
+		if err != nil {
+			return fmt.Errorf("%s was not cancelled, and the backlog on the disk cannot be searched: %w", list, err)
+		}
+		for i := range page {
+			if !slices.Contains(ids, page[i].ID) {
+				continue
+			}
+			if page[i].State == "delayed" {
+				return fmt.Errorf("%s was not cancelled: %s is still delayed, but waits in a backlog on the disk", list,
+					page[i].ID)
+			}
+			due++
+		}
+		if len(page) == 0 || due == len(ids) {
+			return cli.NotFound("queue %s has no delayed message %s", queue, list)
+		}
+	}
+	return fmt.Errorf("%s was not cancelled: the backlog on the disk is too long to search to its end", list)
 }
 
 // cancelMessages deletes the messages with these ids that are still delayed. It returns how many these were, and the

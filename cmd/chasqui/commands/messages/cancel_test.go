@@ -9,7 +9,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/peek"
 )
 
 // One of the messages gets another place before it is deleted, and another is due by then.
@@ -52,4 +54,21 @@ func TestOnlyAnExpiredHandleRestartsACancellation(t *testing.T) {
 		return []types.Message{{MessageId: aws.String("a")}}, nil
 	}, func([]types.Message) error { return denied })
 	require.ErrorIs(t, err, denied)
+}
+
+func TestADelayedMessageOnTheDiskIsNotReportedAsMissing(t *testing.T) {
+	page := []peek.Message{{ID: "due", State: "visible"}, {ID: "waits", State: "delayed"}}
+	exitCode := func(id string, pages int) int {
+		return cli.ExitCode(whyNotCancelled("q", []string{id}, func() ([]peek.Message, error) {
+			if pages == 0 {
+				return nil, nil
+			}
+			pages--
+			return page, nil
+		}), cli.ExitFailed)
+	}
+	require.Equal(t, cli.ExitFailed, exitCode("waits", 1))
+	require.Equal(t, cli.ExitNotFound, exitCode("never sent", 1))
+	require.Equal(t, cli.ExitNotFound, exitCode("due", backlogPagesMax))
+	require.Equal(t, cli.ExitFailed, exitCode("never sent", backlogPagesMax))
 }

@@ -24,7 +24,8 @@ type removeCommand struct {
 func (*removeCommand) Help() string {
 	return `The message leaves the queue even if it is in flight. Its consumer is not told, and on a FIFO queue the next
 message of the group is delivered at once. "chasqui audit" shows who removed the message. Exit code 3 means that the
-message was not found.
+queue does not have the message. A message in a backlog on the disk cannot be removed until consumers have reached it:
+the command then exits with 1, as it does if the queue is too long to search.
 
 Examples:
 
