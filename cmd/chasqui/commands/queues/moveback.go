@@ -41,6 +41,7 @@ type moveBackCommand struct {
 func (*moveBackCommand) Help() string {
 	return `The command ends the move, and makes each queue forward its messages, including later ones, to the old queue of the same name.
 That takes 40 seconds, and for a FIFO queue the delay of the old one. Then consumers change their endpoint, and then the producers.
+A forwarded message waits for the delays of both queues, and the command warns of that.
 
 A FIFO queue goes back in steps. Run the command while its consumers still work here, and do what it says. Exit code 8 means that a
 step is left. Messages that are sent here wait until the last step. "chasqui move start" resumes the move before that.
@@ -62,6 +63,9 @@ type returningQueue struct {
 	Left     int    `json:"left"`
 	Error    string `json:"error,omitempty"`
 	err      error
+	// DelaySeconds and OldDelaySeconds are the delays of the two queues. A forwarded message waits for both.
+	DelaySeconds    int `json:"delay_seconds,omitempty"`
+	OldDelaySeconds int `json:"old_delay_seconds,omitempty"`
 
 	url, oldURL string
 	unused      bool // this command has found that no producer uses the old queue
@@ -135,12 +139,27 @@ func showWayBack(g *cli.Global, form string, queues []returningQueue) error {
 		}
 		rows = append(rows, []string{"goes back", q.Name, fmt.Sprintf("%s left here. %s",
 			cli.Count(q.Left, "message"), next)})
+		q.warnOfDelay(g)
 	}
 	err := cli.Show(g.Stdout, form, map[string]any{"queues": queues}, nil, rows)
 	if err == nil && left > 0 {
 		err = fmt.Errorf("%d of %d queues do not go back yet. The first: %w", left, len(queues), first)
 	}
 	return err
+}
+
+// warnOfDelay warns if the old queue delays messages that may have been delayed already.
+func (q *returningQueue) warnOfDelay(g *cli.Global) {
+	here, old := time.Duration(q.DelaySeconds)*time.Second, time.Duration(q.OldDelaySeconds)*time.Second
+	switch {
+	case old > 0 && here > 0:
+		fmt.Fprintf(g.Stderr, "warning: a message that is sent to %s here is delayed twice: for %s here, and for %s at "+
+			"the old queue. To delay it once, run this with the same context: chasqui queue set %[1]s DelaySeconds=0\n",
+			q.Name, cli.ShortDuration(here), cli.ShortDuration(old))
+	case old > 0:
+		fmt.Fprintf(g.Stderr, "warning: the old queue delays each message of %s for %s, also a message that has been "+
+			"delayed before\n", q.Name, cli.ShortDuration(old))
+	}
 }
 
 // shown is what a service shows of a queue.
@@ -256,6 +275,7 @@ func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 		return err
 	}
 	q.Left = here.all()
+	q.DelaySeconds, q.OldDelaySeconds = here.number("DelaySeconds"), old.number("DelaySeconds")
 	const regionAttribute = ourPrefix + "PushRegion"
 	forwards := map[string]string{sourceAttribute: "", sourceKeyAttribute: "", pushAttribute: q.oldURL,
 		ourPrefix + "PushFormat": catalog.PushSQS, ourPrefix + "PushKey": w.key, ourPrefix + "PushSecret": ""}
