@@ -56,8 +56,13 @@ func ProcessorTime() time.Duration { return real.ProcessorTime() }
 // Manager returns how to tell the service manager about this process, nil if there is none that wants to know.
 func Manager() (tell func(lines string) error) { return real.Manager() }
 
-// Queued returns a stream whose writes never wait. Its last lines need Flush.
-func Queued(stream io.Writer) io.Writer { return real.NewOutput(stream) }
+// Queued returns a stream for a server, whose writes never wait and never fail. From now on the process also survives
+// the exit of the stream's reader, whether that is a pipe, a socket or a terminal. The last lines need Flush.
+func Queued(stream io.Writer) io.Writer {
+	SurviveBrokenPipes()
+	surviveHangups()
+	return real.NewOutput(stream)
+}
 
 // Flush waits a moment for the last lines of a stream, if it is Queued.
 func Flush(stream io.Writer) { real.Flush(stream) }

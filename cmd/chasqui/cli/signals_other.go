@@ -15,3 +15,8 @@ func UntilSignal() (ctx context.Context, release func()) {
 
 // Hangups returns a channel that receives nothing: there is no such signal here.
 func Hangups() (hangups <-chan os.Signal, release func()) { return nil, func() {} }
+
+// SurviveBrokenPipes does nothing, because a failed write raises no signal here.
+func SurviveBrokenPipes() {}
+
+func surviveHangups() {}

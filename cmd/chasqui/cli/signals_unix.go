@@ -23,9 +23,21 @@ func UntilSignal() (ctx context.Context, release func()) {
 }
 
 // Hangups returns a channel that receives each SIGHUP, by which an operator asks a process to read its files again.
-// Without it the signal ends the process.
 func Hangups() (hangups <-chan os.Signal, release func()) {
 	received := make(chan os.Signal, 1)
 	signal.Notify(received, syscall.SIGHUP)
 	return received, func() { signal.Stop(received) }
+}
+
+// SurviveBrokenPipes makes a write to a pipe or a socket without a reader return an error. By default, Go kills the
+// process if that happens on the standard output or the standard error, even if SIGPIPE was inherited as ignored.
+//
+// The signal is caught and not ignored, because child processes would inherit an ignored signal.
+func SurviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+
+// surviveHangups keeps the process running when its terminal closes. Hangups still receives the signal.
+func surviveHangups() {
+	if !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 }

@@ -15,3 +15,6 @@ func UntilSignal() (ctx context.Context, release func()) { return virtual.UntilA
 
 // Hangups returns a channel that receives nothing: there is no such signal here.
 func Hangups() (hangups <-chan os.Signal, release func()) { return nil, func() {} }
+
+// SurviveBrokenPipes does nothing, because a failed write raises no signal here.
+func SurviveBrokenPipes() {}

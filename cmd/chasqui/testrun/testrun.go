@@ -42,6 +42,7 @@ type System struct {
 func WithSystem(
 	ctx context.Context, g *cli.Global, system System, use func(local *cli.Context, contexts string) error,
 ) (err error) {
+	cli.SurviveBrokenPipes() // a line in the system's log must not end the tests, or leave the directory behind
 	folder, err := os.MkdirTemp("", "chasqui-tests-")
 	if err != nil {
 		return fmt.Errorf("make a data folder: %w", err)
