@@ -25,7 +25,8 @@ type Child struct {
 	Path string
 	Args []string
 	// LogFile receives the child's standard output and standard error; it is created if missing and appended to.
-	// Empty means the output is dropped.
+	// Empty means the output is dropped. If the file cannot be opened at a restart, the child gets the standard error of
+	// this process.
 	LogFile string
 	// Env holds variables ("NAME=value") that the child gets on top of this process's own.
 	Env []string

@@ -135,6 +135,15 @@ func TestADeadChildIsStartedAgain(t *testing.T) {
 	require.Equal(t, []Status{again}, f.Statuses())
 }
 
+func TestAChildIsRestartedAfterItsLogDirectoryWasRemoved(t *testing.T) {
+	f := start(t, quick())
+	require.NoError(t, f.Start(f.child("a", "serve")))
+	first := f.await(t, "start", Status.Running)
+	require.NoError(t, os.RemoveAll(f.dir))
+	require.NoError(t, syscall.Kill(first.PID, syscall.SIGKILL))
+	f.await(t, "second start", func(s Status) bool { return s.Running() && s.Restarts > 0 })
+}
+
 func TestTheRestartWaits(t *testing.T) {
 	cfg := quick()
 	cfg.RestartDelay = 100 * time.Millisecond

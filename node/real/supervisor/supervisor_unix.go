@@ -81,7 +81,7 @@ func (s *Supervisor) Start(child Child) error {
 		cancel()
 		return err
 	}
-	cmd, err := s.launch(ctx, running)
+	cmd, err := s.launch(ctx, running, false)
 	if err == nil && !s.host.Tasks.Go("supervisor-child", func(context.Context) { s.look(ctx, running, cmd) }) {
 		err = errors.Join(ErrStopped, cmd.Process.Kill(), waitIgnoringExit(cmd))
 	}
@@ -122,19 +122,25 @@ func (s *Supervisor) remove(running *runningChild) {
 }
 
 // launch starts one process of a child.
-func (s *Supervisor) launch(ctx context.Context, running *runningChild) (*exec.Cmd, error) {
+func (s *Supervisor) launch(ctx context.Context, running *runningChild, isRestart bool) (*exec.Cmd, error) {
 	child := running.child
 	cmd := exec.Command(child.Path, child.Args...)
 	cmd.SysProcAttr = ProcessAttributes()
 	cmd.Env = append(os.Environ(), child.Env...)
 	if child.LogFile != "" {
 		log, err := os.OpenFile(child.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
-		if err != nil {
+		switch {
+		case err == nil:
+			// The child has a descriptor of its own; an error of closing ours, which wrote nothing, says nothing.
+			defer func() { _ = log.Close() }()
+			cmd.Stdout, cmd.Stderr = log, log
+		case isRestart: // a log directory that was removed or is full must not keep a child down
+			s.host.Log.Warn("a child cannot open its log, and writes to the standard error of this process instead",
+				"child", child.Name, "error", err)
+			cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
+		default:
 			return nil, fmt.Errorf("open log: %w", err)
 		}
-		// The child has a descriptor of its own; an error of closing ours, which wrote nothing, says nothing.
-		defer func() { _ = log.Close() }()
-		cmd.Stdout, cmd.Stderr = log, log
 	}
 	request := spawnRequest{cmd: cmd, done: make(chan error, 1)}
 	select {
@@ -181,7 +187,7 @@ func (s *Supervisor) look(ctx context.Context, running *runningChild, cmd *exec.
 			running.status.Restarts++
 			s.mu.Unlock()
 			var err error
-			if cmd, err = s.launch(ctx, running); err != nil && ctx.Err() == nil {
+			if cmd, err = s.launch(ctx, running, true); err != nil && ctx.Err() == nil {
 				s.host.Log.Error("a child cannot be started again", "child", running.child.Name, "error", err)
 			}
 		}
