@@ -35,6 +35,9 @@ func (o *object) connect() error {
 	if err != nil {
 		return err
 	}
+	if o.etag == nil && found.ContentLength == nil { // the file would seem empty, and its backup damaged
+		return errors.Join(errors.New("the response has no Content-Length"), found.Body.Close())
+	}
 	if o.etag == nil {
 		o.etag, o.size = found.ETag, aws.ToInt64(found.ContentLength)
 	}

@@ -5,16 +5,14 @@ package s3
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -41,6 +39,8 @@ type Bucket struct {
 	client         *sdk.Client
 	bucket, prefix string
 	partsMax       int // of an object
+	// sawDeleteMarker says that a deletion has only hidden its object. All results of Below share it.
+	sawDeleteMarker *atomic.Bool
 }
 
 var _ backup.Place = (*Bucket)(nil)
@@ -59,7 +59,6 @@ func Open(ctx context.Context, place string, say func(text string)) (*Bucket, er
 			o.HTTPClient = client.WithTimeout(0)
 		}
 		o.UsePathStyle = o.BaseEndpoint != nil
-		o.DisableLogOutputChecksumValidationSkipped = true // the manifest has checksums of all files
 	}), place, say)
 }
 
@@ -69,8 +68,9 @@ func New(client *sdk.Client, place string, say func(text string)) (*Bucket, erro
 	if prefix = strings.Trim(prefix, "/"); bucket == "" || prefix == "" {
 		return nil, fmt.Errorf("s3://%s: give a bucket and a prefix for this backup, such as s3://backups/2026-12-21", place)
 	}
-	client = sdk.New(client.Options(), func(o *sdk.Options) { o.HTTPClient = impatient{o.HTTPClient, say} })
-	return &Bucket{client: client, bucket: bucket, prefix: prefix + "/", partsMax: partsMax}, nil
+	client = sdk.New(client.Options(), portable, func(o *sdk.Options) { o.HTTPClient = impatient{o.HTTPClient, say} })
+	return &Bucket{client: client, bucket: bucket, prefix: prefix + "/", partsMax: partsMax,
+		sawDeleteMarker: new(atomic.Bool)}, nil
 }
 
 // Unused returns an error if there is an object with the prefix.
@@ -136,13 +136,13 @@ func (b *Bucket) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 func (b *Bucket) open(ctx context.Context, key string) (*object, error) {
 	o := &object{Bucket: b, ctx: ctx, key: key}
 	err := o.connect()
-	if missing := new(types.NoSuchKey); errors.As(err, &missing) {
+	if isMissingObject(err) {
 		return nil, fs.ErrNotExist
 	}
 	return o, err
 }
 
-// Remove removes a file.
+// Remove removes a file. It is no error if the file does not exist.
 func (b *Bucket) Remove(ctx context.Context, name string) error {
 	key := b.prefix + name
 	rest, err := b.client.ListObjectsV2(ctx, &sdk.ListObjectsV2Input{Bucket: &b.bucket, Prefix: aws.String(key + more)})
@@ -150,10 +150,38 @@ func (b *Bucket) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	for _, found := range append(rest.Contents, types.Object{Key: &key}) {
-		_, removed := b.client.DeleteObject(ctx, &sdk.DeleteObjectInput{Bucket: &b.bucket, Key: found.Key})
-		err = errors.Join(err, removed)
+		err = errors.Join(err, b.deleteObject(ctx, found.Key))
 	}
 	return err
+}
+
+func (b *Bucket) deleteObject(ctx context.Context, key *string) error {
+	deleted, err := b.client.DeleteObject(ctx, &sdk.DeleteObjectInput{Bucket: &b.bucket, Key: key})
+	if isMissingObject(err) { // Amazon S3 reports success, but Google Cloud Storage does not
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if aws.ToBool(deleted.DeleteMarker) {
+		b.sawDeleteMarker.Store(true)
+	}
+	return nil
+}
+
+// KeepsDeleted reports whether the files that Remove has deleted still take space, because the bucket has versioning.
+// It returns false if the service does not tell.
+func (b *Bucket) KeepsDeleted(ctx context.Context) bool {
+	if b.sawDeleteMarker.Load() {
+		return true
+	}
+	if b.client.Options().BaseEndpoint == nil { // Amazon S3 always names its delete markers
+		return false
+	}
+	// The request needs a permission that backups do not, and some services lack it. So its failure is no error.
+	versioning, err := b.client.GetBucketVersioning(ctx, &sdk.GetBucketVersioningInput{Bucket: &b.bucket},
+		func(o *sdk.Options) { o.RetryMaxAttempts = 1 })
+	return err == nil && versioning.Status == types.BucketVersioningStatusEnabled
 }
 
 // Create returns a writer for a file. One that is larger than partBytes is uploaded in parts.
@@ -194,45 +222,24 @@ func (u *upload) Write(p []byte) (n int, err error) {
 	return n, u.err
 }
 
-// algorithm returns the algorithm of the parts' checksums. S3 refuses a part with another algorithm than the upload has
-// declared. The algorithm is "" if the settings of AWS ask for no checksums, because a service does not know them.
-func (b *Bucket) algorithm() types.ChecksumAlgorithm {
-	if b.client.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenRequired {
-		return ""
-	}
-	return types.ChecksumAlgorithmCrc32
-}
-
-// sum returns the checksum of what is in the buffer, nil if there is none. Without it the SDK would send another one
-// behind the bytes, which many services refuse.
-func (u *upload) sum() *string {
-	if u.algorithm() == "" {
-		return nil
-	}
-	crc := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(u.buffer.Bytes()))
-	return aws.String(base64.StdEncoding.EncodeToString(crc))
-}
-
 // part uploads what is in the buffer as the next part.
 func (u *upload) part() error {
 	if u.id == nil {
-		begun, err := u.client.CreateMultipartUpload(u.ctx, &sdk.CreateMultipartUploadInput{
-			Bucket: &u.bucket, Key: &u.key, ChecksumAlgorithm: u.algorithm(),
-		})
+		begun, err := u.client.CreateMultipartUpload(u.ctx, &sdk.CreateMultipartUploadInput{Bucket: &u.bucket, Key: &u.key})
 		if err != nil {
 			return err
 		}
 		u.id = begun.UploadId
 	}
-	sum, number := u.sum(), aws.Int32(int32(len(u.parts)+1))
+	number := aws.Int32(int32(len(u.parts) + 1))
 	stored, err := u.client.UploadPart(u.ctx, &sdk.UploadPartInput{
-		Bucket: &u.bucket, Key: &u.key, UploadId: u.id, PartNumber: number, ChecksumCRC32: sum,
+		Bucket: &u.bucket, Key: &u.key, UploadId: u.id, PartNumber: number, ContentMD5: contentMD5(u.buffer.Bytes()),
 		Body: bytes.NewReader(u.buffer.Bytes()),
 	})
 	if err != nil {
 		return err
 	}
-	u.parts = append(u.parts, types.CompletedPart{ETag: stored.ETag, PartNumber: number, ChecksumCRC32: sum})
+	u.parts = append(u.parts, types.CompletedPart{ETag: stored.ETag, PartNumber: number})
 	u.buffer.Reset()
 	return nil
 }
@@ -264,7 +271,7 @@ func (u *upload) Close() error {
 // put uploads what is in the buffer as the whole object.
 func (u *upload) put(ifNoneMatch *string) error {
 	_, err := u.client.PutObject(u.ctx, &sdk.PutObjectInput{
-		Bucket: &u.bucket, Key: &u.key, ChecksumCRC32: u.sum(), Body: bytes.NewReader(u.buffer.Bytes()),
+		Bucket: &u.bucket, Key: &u.key, ContentMD5: contentMD5(u.buffer.Bytes()), Body: bytes.NewReader(u.buffer.Bytes()),
 		IfNoneMatch: ifNoneMatch,
 	})
 	return err

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,76 +18,94 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/backup"
 	"chasqui/backend/backup/s3"
 )
 
 // open returns a client of a service in this process that speaks the API of S3 and has one bucket.
-func open(t *testing.T) *sdk.Client {
-	server := httptest.NewTLSServer(&strict{Handler: gofakes3.New(s3mem.New()).Server(), parts: map[string][]int64{}})
+func open(t *testing.T, adjust ...func(*strict)) *sdk.Client {
+	objects := s3mem.New()
+	service := &strict{Handler: gofakes3.New(objects).Server(), objects: objects, parts: map[string][]int64{}}
+	for _, change := range adjust {
+		change(service)
+	}
+	server := httptest.NewTLSServer(service)
 	t.Cleanup(server.Close)
 	client := sdk.New(sdk.Options{
 		Region: "us-east-1", BaseEndpoint: aws.String(server.URL), UsePathStyle: true, HTTPClient: server.Client(),
 		Credentials:                credentials.NewStaticCredentialsProvider("key", "secret", ""),
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenSupported, // as in s3.Open
+		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenSupported,
 	})
-	_, err := client.CreateBucket(t.Context(), &sdk.CreateBucketInput{Bucket: aws.String("backups")})
-	require.NoError(t, err)
+	require.NoError(t, objects.CreateBucket("backups"))
 	return client
 }
 
-// strict refuses what the fake service takes and others do not:
+// strict rejects what the fake service accepts and other services do not:
 //
-//   - S3: parts whose checksums are of another kind than their upload has declared, the end of an upload that lacks
-//     some, and parts below 5 MiB, except the last one
+//   - S3: parts below 5 MiB, except the last one. With Object Lock, uploads without a checksum
 //   - Cloudflare R2: parts of several sizes, except that the last one may be smaller
-//   - many services: checksums that follow the bytes
+//   - Google Cloud Storage and proxies: a signature of headers that they rewrite, and the parameter x-id
+//   - Google Cloud Storage: the deletion of an object that does not exist
+//   - Backblaze B2: conditional writes
+//   - many services: the headers x-amz-checksum-*, and checksums that follow the bytes
 //
-// It also ends each answer after a MiB, as S3 may when its client reads slowly.
+// It also ends each response after a MiB, as S3 may when its client reads slowly.
 type strict struct {
 	http.Handler
-	declared string             // of the last upload
-	foreign  bool               // one of its parts had another kind
-	parts    map[string][]int64 // the sizes of each upload's parts
+	objects *s3mem.Backend
+	parts   map[string][]int64 // the sizes of each upload's parts
+	// before, unless it is nil, may handle a request instead.
+	before func(http.ResponseWriter, *http.Request) (handled bool)
 }
 
+var rewrittenHeaders = regexp.MustCompile(`SignedHeaders=[^,]*(accept-encoding|amz-sdk-invocation-id|amz-sdk-request)`)
+
 func (s *strict) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	query := r.URL.Query()
-	refuse := func(code string) { http.Error(w, "<Error><Code>"+code+"</Code></Error>", http.StatusBadRequest) }
-	switch {
-	case r.Header.Get("x-amz-trailer") != "":
-		refuse("NotImplemented")
+	if s.before != nil && s.before(w, r) {
 		return
-	case r.Method == http.MethodPost && query.Has("uploads"):
-		s.declared, s.foreign = strings.ToLower(r.Header.Get("x-amz-checksum-algorithm")), false
-	case r.Method == http.MethodPut && query.Has("partNumber"):
-		given := ""
-		for name := range r.Header {
-			if kind, ok := strings.CutPrefix(strings.ToLower(name), "x-amz-checksum-"); ok {
-				given = kind
-			}
-		}
-		if s.declared != "" && given != s.declared {
-			refuse("InvalidRequest")
-			return
-		}
-		s.foreign = s.foreign || given != s.declared
-		s.parts[query.Get("uploadId")] = append(s.parts[query.Get("uploadId")], r.ContentLength)
-	case r.Method == http.MethodPost && query.Has("uploadId"):
-		body, err := io.ReadAll(r.Body)
-		lacks := strings.Count(string(body), "<Part>") - strings.Count(string(body), "</ChecksumCRC32>")
-		sizes := s.parts[query.Get("uploadId")]
-		last := len(sizes) - 1
-		uneven := sizes[last] > sizes[0] || last > 0 && sizes[0] < 5<<20 ||
-			slices.ContainsFunc(sizes[:last], func(size int64) bool { return size != sizes[0] })
-		if err != nil || uneven || s.foreign || s.declared != "" && lacks > 0 {
-			refuse("InvalidPart")
-			return
-		}
-		r.Body = io.NopCloser(bytes.NewReader(body))
-	case r.Method == http.MethodGet && strings.Count(r.URL.Path, "/") > 2:
+	}
+	if status, code := s.rejection(r); code != "" {
+		http.Error(w, "<Error><Code>"+code+"</Code></Error>", status)
+		return
+	}
+	if r.Method == http.MethodGet && strings.Count(r.URL.Path, "/") > 2 {
 		w = &cut{w, 1 << 20}
 	}
 	s.Handler.ServeHTTP(w, r)
+}
+
+func (s *strict) rejection(r *http.Request) (status int, code string) {
+	query := r.URL.Query()
+	for name := range r.Header {
+		if strings.Contains(strings.ToLower(name), "-checksum-") || name == "X-Amz-Trailer" {
+			return http.StatusBadRequest, "InvalidArgument"
+		}
+	}
+	switch {
+	case rewrittenHeaders.MatchString(r.Header.Get("Authorization")):
+		return http.StatusForbidden, "SignatureDoesNotMatch"
+	case query.Has("x-id"), r.Header.Get("Accept-Encoding") != "identity":
+		return http.StatusBadRequest, "InvalidArgument"
+	case r.Method == http.MethodPut && r.Header.Get("Content-Md5") == "":
+		return http.StatusBadRequest, "InvalidRequest"
+	case r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "":
+		return http.StatusNotImplemented, "NotImplemented"
+	case r.Method == http.MethodDelete && !query.Has("uploadId"):
+		if _, err := s.objects.HeadObject("backups", strings.TrimPrefix(r.URL.Path, "/backups/")); err != nil {
+			return http.StatusNotFound, "NoSuchKey"
+		}
+	case r.Method == http.MethodPut && query.Has("partNumber"):
+		s.parts[query.Get("uploadId")] = append(s.parts[query.Get("uploadId")], r.ContentLength)
+	case r.Method == http.MethodPost && query.Has("uploadId"):
+		sizes := s.parts[query.Get("uploadId")]
+		last := len(sizes) - 1
+		differs := func(size int64) bool { return size != sizes[0] }
+		if sizes[last] > sizes[0] || last > 0 && sizes[0] < 5<<20 || slices.ContainsFunc(sizes[:last], differs) {
+			return http.StatusBadRequest, "InvalidPart"
+		}
+	}
+	return 0, ""
 }
 
 // cut ends an answer after some bytes.
@@ -105,24 +124,13 @@ func (c *cut) Write(p []byte) (int, error) {
 
 func TestFilesComeBackAsTheyWere(t *testing.T) {
 	client := open(t)
-	testFiles(t, client)
-}
-
-// TestAServiceMayKnowNoChecksums is for those with AWS_REQUEST_CHECKSUM_CALCULATION=when_required.
-func TestAServiceMayKnowNoChecksums(t *testing.T) {
-	options := open(t).Options()
-	options.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
-	testFiles(t, sdk.New(options))
-}
-
-func testFiles(t *testing.T, client *sdk.Client) {
-	t.Helper()
 	bucket, err := s3.New(client, "backups/chasqui/monday", func(text string) { t.Error(text) })
 	require.NoError(t, err)
 	require.NoError(t, bucket.Unused(t.Context()))
 	_, err = bucket.Open(t.Context(), "nothing")
 	require.ErrorIs(t, err, fs.ErrNotExist)
-	for name, size := range map[string]int{"empty": 0, "small": 1000, "in parts": 20 << 20} {
+	for name, size := range map[string]int{"empty": 0, "small": 1000, "in parts": 20 << 20, "a+b=c": 10,
+		backup.ManifestName: 10} {
 		content := bytes.Repeat([]byte("0123456789"), size/10)
 		to, err := bucket.Create(t.Context(), name)
 		require.NoError(t, err)
@@ -146,6 +154,7 @@ func testFiles(t *testing.T, client *sdk.Client) {
 	require.NoError(t, bucket.Remove(t.Context(), "small"))
 	_, err = bucket.Open(t.Context(), "small")
 	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.NoError(t, bucket.Remove(t.Context(), "small"), "a retry, or a directory, finds no object")
 	other, err := s3.New(client, "backups/chasqui/mon", func(text string) { t.Error(text) })
 	require.NoError(t, err)
 	require.NoError(t, other.Unused(t.Context()))
@@ -164,9 +173,9 @@ func TestALargeFileIsInSeveralObjects(t *testing.T) {
 		_, err = to.Write(content)
 		require.NoError(t, err)
 		require.NoError(t, to.Close())
-		found, err := client.ListObjectsV2(t.Context(), &sdk.ListObjectsV2Input{Bucket: aws.String("backups")})
+		found, err := bucket.List(t.Context())
 		require.NoError(t, err)
-		require.Len(t, found.Contents, objects)
+		require.Len(t, found, objects)
 		from, err := bucket.Open(t.Context(), "log")
 		require.NoError(t, err)
 		got, err := io.ReadAll(from)
@@ -175,6 +184,37 @@ func TestALargeFileIsInSeveralObjects(t *testing.T) {
 		require.True(t, bytes.Equal(content, got))
 		require.NoError(t, bucket.Remove(t.Context(), "log"))
 		require.NoError(t, bucket.Unused(t.Context()), "nothing is left")
+	}
+}
+
+func TestABucketTellsWhetherDeletedFilesTakeSpace(t *testing.T) {
+	for _, test := range []struct {
+		name, deleteMarker, versioning string
+		want                           bool
+	}{
+		{name: "no versioning", versioning: "<VersioningConfiguration/>"},
+		{name: "no permission to ask"},
+		{name: "delete markers", deleteMarker: "true", want: true},
+		{name: "only the configuration tells", want: true,
+			versioning: "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"},
+	} {
+		respond := func(w http.ResponseWriter, r *http.Request) bool {
+			switch {
+			case r.Method == http.MethodDelete && test.deleteMarker != "":
+				w.Header().Set("X-Amz-Delete-Marker", test.deleteMarker)
+			case r.URL.Query().Has("versioning") && test.versioning == "":
+				w.WriteHeader(http.StatusForbidden)
+			case r.URL.Query().Has("versioning"):
+				http.Error(w, test.versioning, http.StatusOK)
+			default:
+				return false
+			}
+			return true
+		}
+		bucket, err := s3.New(open(t, func(s *strict) { s.before = respond }), "backups/all", func(string) {})
+		require.NoError(t, err)
+		require.NoError(t, bucket.Below("monday").Remove(t.Context(), "log"))
+		require.Equal(t, test.want, bucket.KeepsDeleted(t.Context()), test.name)
 	}
 }
 
