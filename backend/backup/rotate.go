@@ -46,6 +46,8 @@ type RotateResult struct {
 	// Name is that of the new backup below the place.
 	Name    string   `json:"name"`
 	Deleted []string `json:"deleted"`
+	// Versioned says that the Deleted backups still take space, because the bucket keeps old versions of its objects.
+	Versioned bool `json:"versioned,omitempty"`
 	// Next is when the next backup is due. It is zero without a period.
 	Next time.Time `json:"next,omitzero"`
 	// Undeleted says why old backups are left, or is nil. It is fs.ErrPermission only if no other cause exists.
@@ -188,6 +190,9 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 	done.TakeResult, done.Name = *made, d.name
 	done.Next, _ = r.next(record, began)
 	r.deleteOldest(ctx, older, mark, done)
+	if len(done.Deleted) > 0 {
+		done.Versioned = reportVersions(ctx, r.Place, r.Name, t.Say)
+	}
 	return nil
 }
 

@@ -1,0 +1,35 @@
+//go:build unix
+
+package main
+
+import (
+	"net/http/httptest"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRotationInAVersionedBucketSaysThatItFreesNothing(t *testing.T) {
+	objects := s3mem.New()
+	require.NoError(t, objects.CreateBucket("backups"))
+	server := httptest.NewServer(gofakes3.New(objects).Server())
+	defer server.Close()
+	dev := devOf(t, "--slots=1")
+	defer start(t, dev.Listen, dev.run).stop()
+	for name, value := range map[string]string{"AWS_ENDPOINT_URL_S3": server.URL, "AWS_REGION": "us-east-1",
+		"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+		"CHASQUI_ENDPOINT": "http://" + dev.Listen, "CHASQUI_DATA": dev.Data} {
+		t.Setenv(name, value)
+	}
+	const backup = "backup s3://backups/shop --keep 1 -o json"
+	mustRun(t, "queue create q", backup)
+	require.NotContains(t, mustRun(t, backup), "versioned")
+
+	require.NoError(t, objects.SetVersioningConfiguration("backups",
+		gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}))
+	said := mustRun(t, backup)
+	require.Contains(t, said, "deleted backups still take space")
+	require.Regexp(t, `"versioned": ?true`, said)
+}
