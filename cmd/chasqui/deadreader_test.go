@@ -40,7 +40,6 @@ func TestAServerSurvivesTheReaderOfItsOutput(t *testing.T) {
 		}, time.Minute, 500*time.Millisecond, args)
 	}
 	says("broken pipe", "status", "--data", data)
-	require.NoError(t, server.Process.Signal(syscall.SIGHUP), "as a terminal does when it closes")
 	says("orders", "queue", "create", "orders")
 	require.NoError(t, server.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, server.Wait())

@@ -57,10 +57,9 @@ func ProcessorTime() time.Duration { return real.ProcessorTime() }
 func Manager() (tell func(lines string) error) { return real.Manager() }
 
 // Queued returns a stream for a server, whose writes never wait and never fail. From now on the process also survives
-// the exit of the stream's reader, whether that is a pipe, a socket or a terminal. The last lines need Flush.
+// the exit of the stream's reader, whether that is a pipe or a socket. The last lines need Flush.
 func Queued(stream io.Writer) io.Writer {
 	SurviveBrokenPipes()
-	surviveHangups()
 	return real.NewOutput(stream)
 }
 

@@ -18,5 +18,3 @@ func Hangups() (hangups <-chan os.Signal, release func()) { return nil, func() {
 
 // SurviveBrokenPipes does nothing, because a failed write raises no signal here.
 func SurviveBrokenPipes() {}
-
-func surviveHangups() {}

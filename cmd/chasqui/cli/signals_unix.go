@@ -23,6 +23,7 @@ func UntilSignal() (ctx context.Context, release func()) {
 }
 
 // Hangups returns a channel that receives each SIGHUP, by which an operator asks a process to read its files again.
+// Without it the signal ends the process.
 func Hangups() (hangups <-chan os.Signal, release func()) {
 	received := make(chan os.Signal, 1)
 	signal.Notify(received, syscall.SIGHUP)
@@ -34,10 +35,3 @@ func Hangups() (hangups <-chan os.Signal, release func()) {
 //
 // The signal is caught and not ignored, because child processes would inherit an ignored signal.
 func SurviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
-
-// surviveHangups keeps the process running when its terminal closes. Hangups still receives the signal.
-func surviveHangups() {
-	if !signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
-}
