@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 
 	"chasqui/node/health"
 )
@@ -14,14 +15,15 @@ func (s *Server) Problems() []health.Problem {
 	add := func(slots []uint16, text string) {
 		for _, slot := range slots {
 			name := fmt.Sprint("slot-", slot)
-			if health.MissingMessages(problems, name) == "" && len(problems) < health.ProblemsMax {
+			reported := func(p health.Problem) bool { return health.MissingMessages([]health.Problem{p}, name) != "" }
+			if !slices.ContainsFunc(problems, reported) {
 				problems = append(problems, health.Problem{Code: health.CopyIncomplete, Subject: name, Text: text})
 			}
 		}
 	}
 	add(awaiting, "this copy has lacked stored messages since its start")
 	add(s.MembersNotReady(), "its queues without a leader have not caught up since its start")
-	return problems
+	return health.ForHeartbeat(problems)
 }
 
 // AwaitingRepair returns the slots whose replicas still copy stored messages that they lacked at their start.

@@ -30,6 +30,9 @@ const (
 	Rejoining Code = "rejoining"
 	// CopyIncomplete: a replica lacks stored messages that another host may have. The subject is the slot.
 	CopyIncomplete Code = "copy-incomplete"
+	// FilesLost: files of a running host were deleted, truncated, replaced or moved, so the host could not restart. The
+	// subject is the host.
+	FilesLost Code = "files-lost"
 	// DataLost: so many replicas of a group have lost their data that none of them can learn it from the others. The
 	// group is unavailable.
 	DataLost Code = "data-lost"
@@ -296,6 +299,9 @@ var kinds = map[Code]kind{
 	CopyIncomplete: {severity: Warning,
 		remedy: "Keep the other hosts running until the copy is whole. Unless this host is new or was away, look in " +
 			"the kernel's log for the reason why its disk has lost or damaged files."},
+	FilesLost: {severity: Critical, ofSubject: true,
+		remedy: "Do not stop this host or the others. The host writes lost files again if it can. If the data directory " +
+			"was moved or unmounted, put it back. See \"Files of a running host are lost\" in docs/disaster.md."},
 	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
 		remedy: "Add hosts, so that no data center and no host has half of the copies. That needs three of each: see " +
 			"docs/data-centers.md. Until then, keep backups at another place."},

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 )
@@ -96,16 +95,6 @@ func (p Problem) ReplicaHosts() []string {
 		return []string{strings.TrimSuffix(host, soleSuffix)}
 	}
 	return nil
-}
-
-// MissingMessages returns the text of the problem by which a host lacks stored messages of a group, or "".
-func MissingMessages(problems []Problem, group string) string {
-	for _, p := range problems {
-		if p.Code == CopyIncomplete && p.Subject == group || p.Code == ReadsFail {
-			return cmp.Or(p.Text, string(p.Code))
-		}
-	}
-	return ""
 }
 
 // Link is the direction in which calls fail in a LinkBroken problem. Its ends are host IDs.

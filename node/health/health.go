@@ -23,8 +23,10 @@ import (
 
 // Limits of a list, and so of every message that carries one.
 const (
-	// ProblemsMax is the number of problems in a list; further ones are left out.
+	// ProblemsMax is the number of problems in a list; further ones are left out (see Shorten).
 	ProblemsMax = 128
+	// storedMax is the number of problems up to which a full list still accepts those that decide about copies.
+	storedMax = 3 * ProblemsMax
 	// SubjectMax and TextMax are the longest subject and text in bytes; longer ones are cut.
 	SubjectMax = 128
 	TextMax    = 512
@@ -154,7 +156,7 @@ func (l *List) add(code Code, subject, text string, since time.Time) *entry {
 	e := l.present[k]
 	if e == nil {
 		e = &entry{since: since}
-		if len(l.present) < ProblemsMax {
+		if len(l.present) < ProblemsMax || code.DecidesCopies() && len(l.present) < storedMax {
 			l.present[k] = e
 		}
 	}
@@ -190,7 +192,7 @@ func (l *List) Problems() []Problem {
 		}
 	}
 	slices.SortFunc(problems, compare)
-	return problems
+	return Shorten(problems, ProblemsMax)
 }
 
 // Has reports whether a problem is present, and has lasted long enough to be shown.

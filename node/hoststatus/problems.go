@@ -21,7 +21,7 @@ const (
 //
 // A program takes an unknown code for critical, so it gets only those unknown problems that make the cluster unhealthy.
 func (p *Problems) Fields(f *msgpack.Fields) {
-	problems := slices.DeleteFunc(slices.Clone((*p)[:min(len(*p), health.ProblemsMax)]), func(one health.Problem) bool {
+	problems := slices.DeleteFunc(health.Shorten(*p, health.ProblemsMax), func(one health.Problem) bool {
 		return !one.Code.Unhealthy() && !f.ReaderKnows(one.Code.Level())
 	})
 	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
