@@ -105,12 +105,36 @@ func mergeStatus(addresses []string, answers []*Status, failures []error) (*Stat
 			continue
 		}
 		for _, p := range answer.Problems {
-			if p.Code == health.LinkBroken { // only the host at its end knows
+			if p.Code == health.LinkBroken || p.Code == health.FilesLost { // only that host knows
 				merged.Problems = append(merged.Problems, p)
 			}
 		}
+		merged.addCutOffBackends(answer, best.Members[0].ID)
 	}
 	return &merged, nil
+}
+
+// addCutOffBackends takes from another answer the backend hosts whose heartbeats do not reach the metadata host
+// describer, because the link between the two is broken.
+func (s *Status) addCutOffBackends(other *Status, describer string) {
+	for i := range other.Backends {
+		heard := &other.Backends[i]
+		id := heard.Host.ID
+		isCut := func(p health.Problem) bool { return p.Link() == health.Link{From: id, To: describer} }
+		at := slices.IndexFunc(s.Backends, func(b BackendStatus) bool { return b.Host.ID == id })
+		if at < 0 || !heard.Alive || !slices.ContainsFunc(heard.Problems, isCut) {
+			continue
+		}
+		s.Backends[at] = *heard
+		onHost := func(r ReplicaStatus) bool { return r.HostID == id }
+		for j := range min(len(s.Slots), len(other.Slots)) {
+			own, its := &s.Slots[j], &other.Slots[j]
+			to, from := slices.IndexFunc(own.Replicas, onHost), slices.IndexFunc(its.Replicas, onHost)
+			if own.Slot == its.Slot && to >= 0 && from >= 0 {
+				own.Replicas[to] = its.Replicas[from]
+			}
+		}
+	}
 }
 
 func knowsMore(a, b *MemberStatus) bool {

@@ -1,7 +1,7 @@
 package metadata
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -52,23 +52,18 @@ func (s *Status) StopObstacle(id string) string {
 
 // obstacle returns why some group would not survive a loss, or "".
 func (s *Status) obstacle(groups []copies.Group, lost copies.Loss) string {
-	links := s.brokenLinks()
+	links := s.BrokenLinks()
 	for i := range groups {
-		g := &groups[i]
-		if obstacle := g.Obstacle(lost); obstacle != "" {
+		g := groups[i].AfterFailover(lost, links)
+		if obstacle := cmp.Or(g.LinkObstacle(lost, links), g.Obstacle(lost)); obstacle != "" {
 			return obstacle
-		}
-		for _, link := range links {
-			ends := g.Count(func(c copies.Copy) bool { return !lost(c) && (c.ID == link.From || c.ID == link.To) })
-			if ends == 2 && g.Count(lost) > 0 {
-				return fmt.Sprintf("%s depends on it, because %s cannot call %s", g.Name, link.From, link.To)
-			}
 		}
 	}
 	return ""
 }
 
-func (s *Status) brokenLinks() (links []health.Link) {
+// BrokenLinks returns the links that hosts report as broken. The hosts at both ends of such a link run.
+func (s *Status) BrokenLinks() (links []health.Link) {
 	reported := [][]health.Problem{s.Problems}
 	for i := range s.Backends {
 		reported = append(reported, s.Backends[i].Problems)

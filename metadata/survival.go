@@ -37,7 +37,7 @@ func (s *Status) Survival() Survival {
 	if short := withoutMajority(groups); short != "" { // any host would be the weakest, also a dead one
 		return Survival{Text: "would not survive another loss: " + short + s.newCopy()}
 	}
-	if id, obstacle := s.weakest(groups, func(c copies.Copy) string { return c.ID }); id != "" {
+	if id, obstacle := s.weakestHost(groups); id != "" {
 		return Survival{Text: fails + id + ": " + obstacle + s.newCopy()}
 	}
 	found := Survival{Host: true, Text: survives + "machine"}
@@ -137,6 +137,21 @@ func (s *Status) weakest(groups []copies.Group, of func(copies.Copy) string) (pl
 	return "", ""
 }
 
+// weakestHost is weakest for hosts. It prefers a host that bridges a broken link, because that loss certainly stops a
+// group. Another obstacle may only be a follower that must catch up first.
+func (s *Status) weakestHost(groups []copies.Group) (id, obstacle string) {
+	hostOf := func(c copies.Copy) string { return c.ID }
+	links := s.BrokenLinks()
+	for _, id := range places(groups, hostOf) {
+		for i := 0; i < len(groups) && len(links) > 0; i++ {
+			if obstacle := groups[i].Repaired().LinkObstacle(copies.OfHost(id), links); obstacle != "" {
+				return id, obstacle
+			}
+		}
+	}
+	return s.weakest(groups, hostOf)
+}
+
 func withoutZone(groups []copies.Group) (id string) {
 	for _, g := range groups {
 		if at := slices.IndexFunc(g.Copies, copies.OfZone("")); at >= 0 {
@@ -207,10 +222,17 @@ func (s *Status) groups() (groups []copies.Group) {
 func (s *Status) controlPlaneCopies(hosts map[string]copies.Host) (groups []copies.Group) {
 	for _, heard := range s.controlPlaneGroups() {
 		groups = append(groups, copies.Of(heard[0].Name, heard, nil, func(id string) copies.Host {
-			return copies.Host{Zone: hosts[id].Zone, Machine: hosts[id].Machine} // the rest is about its backend role
+			return copies.Host{Zone: hosts[id].Zone, Machine: hosts[id].Machine, Problems: s.lostFiles(id, hosts[id])}
 		}))
 	}
 	return groups
+}
+
+// lostFiles returns the problems by which a host could not restart. Its other problems are about its backend role.
+func (s *Status) lostFiles(id string, host copies.Host) []health.Problem {
+	return slices.DeleteFunc(slices.Concat(s.Problems, host.Problems), func(p health.Problem) bool {
+		return p.Code != health.FilesLost || p.Subject != id
+	})
 }
 
 func (s *SlotStatus) name() string { return fmt.Sprint("slot-", s.Slot) }

@@ -40,6 +40,8 @@ type Copy struct {
 	ID, Zone, Machine string
 	// Gap says why the copy is not whole, or is "".
 	Gap string
+
+	onlyUnheard bool // the copy would be whole if it responded to its leader
 }
 
 // Group has the copies of one raft group.
@@ -48,6 +50,8 @@ type Group struct {
 	Copies []Copy
 	// Led is false if no replica reports that it leads. No copy is whole then.
 	Led bool
+
+	leader string // the ID of the leader's host
 }
 
 // Leader returns the status of a group's leader, or nil. If two replicas claim to lead, the higher term wins.
@@ -76,7 +80,7 @@ func Of(name string, heard []replicas.Status, members []replicas.MemberName, hos
 	leader := Leader(heard)
 	g := Group{Name: name, Led: leader != nil}
 	if g.Led {
-		members = leader.Configuration.Voters
+		members, g.leader = leader.Configuration.Voters, leader.HostID
 	} else {
 		for i := range heard {
 			members = slices.Concat(members, heard[i].Configuration.Voters)
@@ -94,9 +98,21 @@ func Of(name string, heard []replicas.Status, members []replicas.MemberName, hos
 		if gap == "" && host.full() && len(roomy) > len(members)/2 {
 			gap = "the disk of " + member.HostID() + " is full"
 		}
-		g.Copies = append(g.Copies, Copy{ID: member.HostID(), Zone: host.Zone, Machine: host.Machine, Gap: gap})
+		one := Copy{ID: member.HostID(), Zone: host.Zone, Machine: host.Machine, Gap: gap}
+		one.onlyUnheard = gap != "" && g.Led && !host.full() && gapOf(member, &host, hearingAll(leader), heard) == ""
+		g.Copies = append(g.Copies, one)
 	}
 	return g
+}
+
+// hearingAll returns the status that a leader would have if all its followers had just responded.
+func hearingAll(leader *replicas.Status) *replicas.Status {
+	hearing := *leader
+	hearing.Followers = slices.Clone(leader.Followers)
+	for i := range hearing.Followers {
+		hearing.Followers[i].AgeMs = 0
+	}
+	return &hearing
 }
 
 func gapOf(member replicas.MemberName, host *Host, leader *replicas.Status, heard []replicas.Status) string {
@@ -104,7 +120,7 @@ func gapOf(member replicas.MemberName, host *Host, leader *replicas.Status, hear
 	if text := health.MissingMessages(host.Problems, leader.Name); text != "" {
 		return fmt.Sprintf("the copy of %s is not whole (%s)", id, text)
 	}
-	if member == replicas.NameOf(leader.HostID, leader.Number) {
+	if member == replicas.NameOf(leader.HostID, leader.Number) && !host.Silent {
 		return ""
 	}
 	at := slices.IndexFunc(leader.Followers, func(f replicas.FollowerStatus) bool { return f.Name() == member })

@@ -25,7 +25,8 @@ func (s *Server) findProblems(now time.Time) []health.Problem {
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
 		s.cellProblems(now), s.shardProblems(now), s.restarts.problems(now), backupProblems(&v.backups, now))
 	for _, own := range s.host.Problems.Problems() {
-		if own.Code == health.LinkBroken { // no heartbeat carries the problems of a metadata host
+		// No heartbeat carries the problems of a metadata host.
+		if own.Code == health.LinkBroken || own.Code == health.FilesLost {
 			problems = append(problems, own)
 		}
 	}

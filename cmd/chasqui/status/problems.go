@@ -41,10 +41,14 @@ func (r *Report) conclude() {
 }
 
 // survival does not count on hosts that have not answered this command. The metadata hosts notice a failure later.
+// A host at the end of a broken link is an exception: it runs, although the command may not reach it.
 func (r *Report) survival() metadata.Survival {
 	silent, served := map[string]bool{}, false
 	for _, h := range r.Hosts {
 		silent[h.ID] = !h.Answers
+	}
+	for _, link := range r.status.BrokenLinks() {
+		silent[link.From], silent[link.To] = false, false
 	}
 	status := *r.status
 	status.Slots = slices.Clone(status.Slots)
