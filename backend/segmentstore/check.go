@@ -1,9 +1,6 @@
 package segmentstore
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -35,7 +32,9 @@ func (s *Store) resumeCheck() {
 }
 
 // Check reads the next segments, as many as are due if it is called at this interval. Damaged ones are then missing.
+// It also looks for truncated and replaced files.
 func (s *Store) Check(interval time.Duration) {
+	s.probeFiles()
 	for n := 1 + int(int64(s.Len())*int64(interval)/int64(checkPeriod)); n > 0; n-- {
 		segment, ok := s.toCheck()
 		if !ok {
@@ -114,33 +113,4 @@ func (s *Store) SearchesAll() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.widespread
-}
-
-// findLostFiles marks the segments of files that have left the folder as damaged. The caller holds writing.
-func (s *Store) findLostFiles() error {
-	names, err := s.host.Disk.List(s.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // package replication makes the folder again
-		return fmt.Errorf("list %s: %w", s.dir, err)
-	}
-	isLost := func(number uint64) bool {
-		_, found := slices.BinarySearch(names, fileName(number))
-		return !found
-	}
-	s.mu.Lock()
-	for number, in := range s.files {
-		if !isLost(number) {
-			continue
-		}
-		for _, id := range in.segments {
-			if at, ok := s.locations[id]; ok && at.file == number {
-				at.damaged = true
-				s.locations[id] = at
-			}
-		}
-	}
-	s.mu.Unlock()
-	if s.current != nil && isLost(s.current.number) {
-		return s.finish(nil)
-	}
-	return nil
 }

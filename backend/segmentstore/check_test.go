@@ -134,7 +134,7 @@ func TestALostFileIsNoticedAndKeepsNoSpace(t *testing.T) {
 		require.NoError(t, disk.Remove(path.Join(s.dir, fileName(number))))
 	}
 	sweep(all)
-	require.Equal(t, 7, s.countIntact(all))
+	require.Equal(t, 14, s.countIntact(all), "the open file is written again")
 	require.NoError(t, s.Put(all))
 	require.Equal(t, 21, open(t, disk).countIntact(all))
 	sweep(nil)

@@ -32,6 +32,8 @@ type entry struct {
 	size   int
 	sum    uint64
 	offset int64
+	// tableOffset is where the entry itself lies in the file.
+	tableOffset int64
 	// cut says that the file ends before the segment does.
 	cut bool
 }
@@ -91,6 +93,7 @@ func readTable(disk node.Disk, name string) (entries []entry, damaged int, err e
 	}
 	for at := len(magic); at+entryBytes <= len(table); at += entryBytes {
 		if e, ok := decodeEntry(table[at:]); ok {
+			e.tableOffset = int64(at)
 			e.cut = e.offset+int64(e.size) > size
 			entries = append(entries, e)
 		} else if !isZero(table[at : at+entryBytes]) {
@@ -152,10 +155,11 @@ func create(disk node.Disk, dir string, number uint64) (*writer, error) {
 // write adds a segment. After an error the next one takes its place.
 func (w *writer) write(segment *queue.Segment) (entry, error) {
 	e := entry{id: segment.ID, size: segment.Size, sum: segment.Sum, offset: w.end}
+	e.tableOffset = int64(len(magic) + w.entries*entryBytes)
 	if _, err := w.file.WriteAt(segment.Records, e.offset); err != nil {
 		return e, err
 	}
-	if _, err := w.file.WriteAt(e.encode(), int64(len(magic)+w.entries*entryBytes)); err != nil {
+	if _, err := w.file.WriteAt(e.encode(), e.tableOffset); err != nil {
 		return e, err
 	}
 	w.entries++

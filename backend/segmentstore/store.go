@@ -31,14 +31,16 @@ type Store struct {
 	inherited uint64 // the newest file of earlier processes; 0 if there is none, or if the store is only read
 	reads     *reads // nil without LimitReads
 
-	writing sync.Mutex // held while files are written or removed
-	current *writer    // the file that gets new segments; nil if there is none
+	writing  sync.Mutex // held while files are written or removed
+	current  *writer    // the file that gets new segments; nil if there is none
+	unlinked *writer    // the former current file while it is open but has lost its name; see lostfiles.go
 
-	mu        sync.Mutex // guards the fields below; never held while the disk works
-	locations map[queue.SegmentID]location
-	files     map[uint64]*content
-	next      uint64 // the number of the next file
-	round     uint64 // of Sweep
+	mu         sync.Mutex // guards the fields below; never held while the disk works
+	locations  map[queue.SegmentID]location
+	files      map[uint64]*content
+	next       uint64 // the number of the next file
+	round      uint64 // of Sweep
+	probeRound uint64 // of probeFiles
 	// checked is where Check goes on: at this segment of this file.
 	checked struct {
 		file uint64
@@ -72,6 +74,8 @@ type content struct {
 	// unread says that the table could not be read. Another attempt may find it well, so the file stays while the store
 	// lacks a segment. garbage says that the disk gave other bytes in place of the table. See RemoveGarbage.
 	unread, garbage bool
+	// last is the last table entry whose segment was complete, by which probeFile recognizes the file. It may be zero.
+	last entry
 	// suspectedAt is when its segments were last added to Store.suspects.
 	suspectedAt time.Time
 }
@@ -81,7 +85,11 @@ type content struct {
 func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 	s := &Store{host: host, dir: dir, fileBytes: fileBytes, locations: map[queue.SegmentID]location{},
 		files: map[uint64]*content{}, next: 1}
-	if err := host.Disk.MakeDir(dir); err != nil {
+	err := host.Disk.MakeDir(dir)
+	if fileBytes == 0 && errors.Is(err, fs.ErrNotExist) {
+		return s, nil // a read-only disk has lost the directory
+	}
+	if err != nil {
 		return nil, fmt.Errorf("make the folder %s for messages: %w", dir, err)
 	}
 	names, err := host.Disk.List(dir)
@@ -155,6 +163,9 @@ func (s *Store) note(file uint64, e *entry, sure bool) {
 		damaged: e.cut}
 	in := s.files[file]
 	in.segments = append(in.segments, e.id)
+	if !e.cut {
+		in.last = *e
+	}
 	in.bytes += int64(e.size)
 	in.used += int64(e.size)
 }
@@ -187,6 +198,7 @@ func (s *Store) IsEmpty() bool {
 func (s *Store) Close() {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	s.closeUnlinked()
 	if s.current != nil {
 		if err := s.current.file.Close(); err != nil { // what Put has stored is durable
 			s.host.Log.Debug("close a file of messages", "error", err)
@@ -221,6 +233,9 @@ func (s *Store) Put(segments []queue.Segment) error {
 
 // add writes segments to the newest files, whether they are elsewhere or not. The caller holds writing.
 func (s *Store) add(segments []queue.Segment) error {
+	if err := s.leaveTruncatedFile(); err != nil {
+		return err
+	}
 	var written []entry
 	for i := range segments {
 		segment := &segments[i]
@@ -460,6 +475,9 @@ func (s *Store) isCurrent(file uint64) bool { return s.current != nil && file ==
 
 // remove removes a file without a segment that is needed.
 func (s *Store) remove(number uint64) error {
+	if s.unlinked != nil && s.unlinked.number == number {
+		s.closeUnlinked()
+	}
 	if s.isCurrent(number) {
 		if err := s.finish(nil); err != nil {
 			return err
