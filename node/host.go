@@ -198,6 +198,12 @@ type CopyingDisk interface {
 	KeepInPlace(name string) error
 }
 
+// MovableDisk is a Disk whose directory stays in use when it is renamed, or when its file system is unmounted.
+type MovableDisk interface {
+	// CheckPath returns an error unless the path by which the directory was opened still leads to it.
+	CheckPath() error
+}
+
 // InodeDisk is a Disk whose file system may run out of inodes while it has room.
 type InodeDisk interface {
 	// FreeInodes returns how many files can still be made. ok is false if there is no limit, or if it is unknown.

@@ -29,10 +29,7 @@ const levelAgain = "level "
 // A few bytes in one sector are written as a whole or not at all.
 func WriteLevel(disk node.Disk, level int) (err error) {
 	digits := strconv.Itoa(level)
-	content := []byte(digits + "\n")
-	if level >= feature.RepeatedLevel {
-		content = fmt.Appendf(content, "%s%d\n", levelAgain, level)
-	}
+	content := encodeLevel(level)
 	file, err := disk.Open(levelName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return WriteFile(disk, levelName, content)
@@ -53,6 +50,19 @@ func WriteLevel(disk node.Disk, level int) (err error) {
 		return err
 	}
 	return file.Sync()
+}
+
+// ReplaceLevel is WriteLevel for a file that is missing or damaged. It needs free space.
+func ReplaceLevel(disk node.Disk, level int) error {
+	return WriteFile(disk, levelName, encodeLevel(level))
+}
+
+func encodeLevel(level int) []byte {
+	content := fmt.Appendf(nil, "%d\n", level)
+	if level >= feature.RepeatedLevel {
+		content = fmt.Appendf(content, "%s%d\n", levelAgain, level)
+	}
+	return content
 }
 
 // CompleteLevel adds the second line, if the disk had no room for it before and has room now.

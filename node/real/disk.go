@@ -25,7 +25,8 @@ const (
 // of a symbolic link.
 type disk struct {
 	root *os.Root
-	held held // locks of systems without flock
+	path string // absolute, as the root was opened
+	held held   // locks of systems without flock
 	// claimed is true once a lock was taken, as a host does in its data folder. Other folders, such as those of
 	// backups, reserve no room, and their files keep the checksums of the file system.
 	claimed atomic.Bool
@@ -44,7 +45,26 @@ func openDisk(dir string, create bool) (*disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the data folder: %w", err)
 	}
-	return &disk{root: root}, nil
+	absolute, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("opening the data folder: %w", err), root.Close())
+	}
+	return &disk{root: root, path: absolute}, nil
+}
+
+// CheckPath implements node.MovableDisk. An error that says nothing about the path, such as a lack of memory, is no
+// sign of a move.
+func (d *disk) CheckPath() error {
+	atPath, err := os.Stat(d.path)
+	moved := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	if err == nil {
+		inUse, err := d.root.Stat(".")
+		moved = err == nil && !os.SameFile(inUse, atPath)
+	}
+	if moved {
+		return fmt.Errorf("the data directory is no longer at %s: it was renamed, replaced or unmounted", d.path)
+	}
+	return nil
 }
 
 // Close releases the directory, so that its file system can be unmounted. Open files stay usable.

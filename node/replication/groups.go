@@ -49,14 +49,17 @@ type Groups struct {
 	snapshotPermit chan struct{}
 	reserve        *reserveFile // disk space that is set aside for snapshots
 	space          spaceMonitor
+	files          fileMonitor
 	heartbeats     heartbeatBatcher
 	links          links
 	tiebreaker     atomic.Bool
 	tasks          *node.Tasks
 	resolve        func(hostID string) (address string, ok bool)
 
-	levelMu sync.Mutex // guards level
-	level   int        // the highest level recorded in the data folder; 0 until it is read
+	directoryDeleted atomic.Bool // the data directory is gone, so no file can be created
+
+	levelMu fifoLock // guards level
+	level   int      // the highest level recorded in the data folder; 0 until it is read
 
 	lifecycleMu fifoLock // held while a replica is started or deleted, which waits for the disk
 
@@ -78,11 +81,12 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		replicas: make(map[uint32]*Replica), receiving: make(map[uint32]*incomingSnapshot),
 		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
-	n.space.groups = n
+	n.space.groups, n.files.groups = n, n
 	n.copies = newCopies(host.Clock, client.SeparateCounted(), journal.Stats)
 	n.links = links{groups: n, peers: make(map[string]*link)}
 	journal.SetSpaceProvider(n.space.releaseReserve) // on a full disk the journal may take the reserved space
 	n.tasks.Go("room on the disk", n.space.run)      // monitors free space
+	n.tasks.Go("check the files", n.files.run)
 	n.tasks.Go("note what is committed", n.persistCommitIndexes)
 	n.tasks.Go("finish deletions", n.finishDeletions) // of replicas, after an error or a crash
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)

@@ -41,7 +41,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.raiseLevel(ctx)
 		r.freeDiskSpace()
 		var failed error
-		lost := round%folderRounds == 0 && r.snapshotIsLost()
+		lost := (round%folderRounds == 0 || r.snapshots.lost.Load()) && r.snapshotIsLost()
 		if r.snapshotDue() || (lost || r.stateHasShrunk() || r.snapshotIsDamaged()) && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
 				r.logDiskError("snapshot not taken; the log keeps growing", err)
@@ -90,16 +90,22 @@ func (r *Replica) snapshotIsDamaged() bool {
 // folderRounds is after how many checks a replica looks into its folder.
 const folderRounds = 10
 
-// snapshotIsLost reports whether the snapshots have left the folder, so that the replica could not start again.
+// snapshotIsLost reports whether the snapshots were deleted, truncated or replaced, so that the replica could not start
+// again.
 func (r *Replica) snapshotIsLost() bool {
+	if r.groups.directoryDeleted.Load() {
+		return false // no snapshot can be written, and lostfiles.go reports the cause
+	}
 	first, applied := r.group.FirstIndex(), r.Applied() // before the look, because a snapshot comes before it cuts the log
-	latest, err := r.snapshots.latestFile()
+	latest, err := r.snapshots.latestIntact()
 	if err != nil {
-		r.logDiskError("cannot look for the snapshots", err)
+		if !errors.Is(err, errSnapshotsChanged) {
+			r.groups.host.Log.Warn("cannot check the snapshots", "group", r.cfg.Name, "error", err)
+		}
 		return false
 	}
 	lost := first > latest+1 || first == 0 && applied > latest
-	if lost {
+	if wasLost := r.snapshots.lost.Swap(lost); lost && !wasLost {
 		r.groups.host.Log.Warn("the snapshot is missing, and is written again", "group", r.cfg.Name)
 	}
 	return lost

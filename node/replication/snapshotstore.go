@@ -41,6 +41,8 @@ type snapshotStore struct {
 
 	// damaged is the ID of a snapshot whose contents could not be read, or nil.
 	damaged atomic.Pointer[string]
+	// lost is true while no snapshot on the disk would let the replica restart.
+	lost atomic.Bool
 
 	mu         sync.Mutex // guards the fields below
 	oldest     uint64     // index of the oldest snapshot kept
@@ -94,20 +96,6 @@ func (s *snapshotStore) makeFolder() error {
 		}
 	}
 	return nil
-}
-
-// latestFile returns the greatest index in the name of a snapshot, or 0. It makes the folder again if it is gone.
-func (s *snapshotStore) latestFile() (index uint64, _ error) {
-	names, err := s.host.Disk.List(s.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, s.makeFolder()
-	}
-	for _, name := range names {
-		if strings.HasSuffix(name, snapshotSuffix) {
-			index = max(index, snapshotIndex(name))
-		}
-	}
-	return index, err
 }
 
 // abandon makes a snapshot that is being written or read back fail at its next block.

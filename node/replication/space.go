@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/wal"
 )
 
 // A full disk must not stop a group. So operations that make the state grow are refused while there is still room for
@@ -129,7 +131,12 @@ func (s *spaceMonitor) run(ctx context.Context) {
 	timer := s.groups.host.Clock.NewTimer(node.UntilAligned(s.groups.host.Clock, spaceInterval))
 	defer timer.Stop()
 	for {
-		s.groups.journal.CheckFolder()
+		err := s.groups.journal.CheckFolder()
+		deleted := errors.Is(err, wal.ErrDirectoryDeleted)
+		s.groups.directoryDeleted.Store(deleted)
+		if err != nil && !deleted {
+			s.groups.host.Log.Warn("cannot check the directory of the journal", "error", err)
+		}
 		if err := s.measure(); err != nil {
 			s.groups.host.Log.Error("cannot measure the room on the disk", "error", err)
 		}
@@ -154,14 +161,17 @@ func (s *spaceMonitor) measure() error {
 	}
 	snapshot = roomFor(snapshot)
 	reserved, err := s.groups.reserve.adapt(snapshot + growth)
-	if err != nil {
+	deleted := s.groups.directoryDeleted.Load()
+	if err != nil && !deleted {
 		return fmt.Errorf("keep room for the next snapshot: %w", err)
 	}
 	snapshot = max(spaceSlack, snapshot-max(0, reserved-reserveBytes))
 	needed := snapshot + spaceSegments*s.groups.journal.SegmentBytes()
-	free, err := s.groups.host.Disk.Free()
-	if err != nil {
-		return err
+	var free int64 // without a data directory it is 0, so that no send is acknowledged which a restart would lose
+	if !deleted {
+		if free, err = s.groups.host.Disk.Free(); err != nil {
+			return err
+		}
 	}
 	s.mu.Lock()
 	beside, watcher := s.nonRaftBytes, s.watcher
@@ -176,6 +186,9 @@ func (s *spaceMonitor) measure() error {
 		Room: roomOf(free, needed, recyclable)}
 	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
 		free>>20, needed>>20)
+	if deleted {
+		text = "the data directory was deleted, so this host cannot store new messages"
+	}
 	if disk, ok := s.groups.host.Disk.(node.InodeDisk); ok {
 		inodes, ok := disk.FreeInodes()
 		least := int64(inodesSlack + inodesPerReplica*len(replicas))

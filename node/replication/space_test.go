@@ -2,8 +2,6 @@ package replication
 
 import (
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,7 +14,6 @@ import (
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/wal"
 )
@@ -377,21 +374,6 @@ func TestOtherSnapshotsNeedRoomToo(t *testing.T) {
 		h.node.SetNonRaftSnapshotSize(func() int64 { return h.node.Space().Free })
 		require.NoError(t, h.node.space.measure())
 		require.Equal(t, SpaceFull, h.node.Space().State)
-	})
-}
-
-// Writes to files without a name succeed, so only a look at the folder shows that it was deleted. The kernel
-// does that, so the disk is real.
-func TestAHostDoesNotOutliveItsFolder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := layTestCluster(t, 1, testConfig())
-		h, ended := c.hosts[0], make(chan error, 100)
-		dir := t.TempDir()
-		h.disk, h.fail = nodetest.RealHostIn(t, h.id, dir).Disk, func(err error) { ended <- err }
-		h.start()
-		propose(t, c.leader(t), "kept")
-		require.NoError(t, os.RemoveAll(dir))
-		require.ErrorIs(t, <-ended, fs.ErrNotExist)
 	})
 }
 

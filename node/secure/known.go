@@ -19,6 +19,8 @@ const (
 	knownBytesMax = 4 << 20
 	// knownInterval is the interval at which the metadata service is polled for keys.
 	knownInterval = 2 * time.Second
+	// storeCheckRounds is the number of polls between two checks of the store's file.
+	storeCheckRounds = 5
 	// unknownPeerPause is the least time between two lookups of an unknown peer.
 	unknownPeerPause = time.Second
 
@@ -118,14 +120,32 @@ func (n *Network) SetKeySource(ask func(ctx context.Context, after uint64) (*Kno
 	n.ask = ask
 }
 
-// Follow polls the key source until ctx is done.
+// Follow polls the key source until ctx is done. It also writes the store's file again if that is lost.
 func (n *Network) Follow(ctx context.Context) {
-	for {
+	for round := 1; ; round++ {
 		n.RefreshKeys(ctx)
 		if node.WaitAligned(ctx, n.host.Clock, knownInterval) != nil {
 			return
 		}
+		if round%storeCheckRounds == 0 && n.storeIsLost() {
+			n.host.Log.Warn("the file with the keys of the cluster is lost, and is written again")
+			n.save()
+		}
 	}
+}
+
+// storeIsLost reports whether the file lacks the keys that were saved to it.
+func (n *Network) storeIsLost() bool {
+	n.saving.Lock()
+	defer n.saving.Unlock()
+	n.mu.Lock()
+	store, version := n.store, n.known.Version
+	n.mu.Unlock()
+	if store == (Store{}) || version == 0 || n.unsaved.Load() {
+		return false
+	}
+	_, err := store.Load()
+	return err != nil
 }
 
 // refreshForUnknownPeer refreshes the known keys because the host has met an unknown peer, which may have joined a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"sync"
 	"time"
 
@@ -241,6 +242,9 @@ func (a *allocator) prepare(ctx context.Context) (*segment, error) {
 		return nil, errors.Join(fmt.Errorf("write header of %s: %w", s.name, err), s.file.Close())
 	}
 	a.nextID = s.id + 1
+	a.journal.mu.Lock()
+	a.journal.expect(s, 0)
+	a.journal.mu.Unlock()
 	return s, a.trim()
 }
 
@@ -251,6 +255,9 @@ func (a *allocator) obtain(ctx context.Context) (*segment, error) {
 		s := a.spares[0]
 		a.spares = a.spares[1:]
 		return s, nil
+	}
+	if err := a.removeEvacuated(); err != nil {
+		return nil, err
 	}
 	size := a.journal.cfg.segmentBytes(a.nextID)
 	freed := a.popFreed(0)
@@ -299,6 +306,9 @@ func (a *allocator) popFreed(keep int) *segment {
 // trim removes the freed segments beyond Config.MaxSegments, or all of them while room must be saved. The others stay,
 // because a file system that discards blocks keeps the disk busy for some 50 ms when a segment is removed.
 func (a *allocator) trim() error {
+	if err := a.removeEvacuated(); err != nil {
+		return err
+	}
 	keep := max(recycleReserve, a.journal.cfg.MaxSegments-a.journal.Stats().Segments)
 	if a.journal.keepFree.Load() > 0 {
 		keep = 0
@@ -313,6 +323,7 @@ func (a *allocator) trim() error {
 
 // remove removes a segment's file.
 func (a *allocator) remove(s *segment) error {
+	a.journal.stopExpecting(s)
 	return a.change("removal of "+s.name, func() error {
 		return errors.Join(s.file.Close(), removeFile(a.journal, s.name))
 	})
@@ -320,21 +331,22 @@ func (a *allocator) remove(s *segment) error {
 
 // removeFile removes a file of the journal's folder, durably.
 func removeFile(j *Journal, name string) error {
-	if err := j.host.Disk.Remove(name); err != nil {
+	if err := ignoreDeleted(j.host.Disk.Remove(name)); err != nil {
 		return err
 	}
-	return j.host.Disk.SyncDir(j.dir)
+	return ignoreDeleted(j.host.Disk.SyncDir(j.dir))
 }
 
 // recycle gives a freed file the name of the next segment. The name is durable before the header gets the new id, so
 // the header's id is never above the name's.
 func (a *allocator) recycle(s *segment) (*segment, error) {
 	next := &segment{id: a.nextID, name: segmentPath(a.journal.dir, a.nextID), size: s.size, file: s.file}
+	a.journal.stopExpecting(s)
 	err := a.change("renaming of "+s.name, func() error {
-		if err := a.journal.host.Disk.Rename(s.name, next.name); err != nil {
+		if err := ignoreDeleted(a.journal.host.Disk.Rename(s.name, next.name)); err != nil {
 			return err
 		}
-		return a.journal.host.Disk.SyncDir(a.journal.dir)
+		return ignoreDeleted(a.journal.host.Disk.SyncDir(a.journal.dir))
 	})
 	return next, err
 }
@@ -349,7 +361,7 @@ func (a *allocator) writeHeader(s *segment) error {
 		if err := s.file.Sync(); err != nil {
 			return err
 		}
-		return a.journal.host.Disk.SyncDir(a.journal.dir)
+		return ignoreDeleted(a.journal.host.Disk.SyncDir(a.journal.dir))
 	})
 }
 
@@ -366,7 +378,11 @@ func (a *allocator) create(ctx context.Context, size, keep int64) (*segment, err
 		return nil, fmt.Errorf("%w: a segment takes %d bytes, %d are free, and snapshots need %d", node.ErrDiskFull,
 			s.size, free, keep)
 	}
-	if s.file, err = disk.Create(s.name); err != nil {
+	s.file, err = disk.Create(s.name)
+	if errors.Is(err, fs.ErrNotExist) { // callers wait as on a full disk, until CheckFolder has restored the directory
+		return nil, fmt.Errorf("%w: the directory %s was deleted", node.ErrDiskFull, a.journal.dir)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if err := a.fill(ctx, s); err != nil {

@@ -272,6 +272,8 @@ func (j *Journal) worthCopying(oldest *segment) bool {
 	switch u, segments := j.index.usage[oldest.id], len(j.segments); {
 	case u.entries == 0:
 		return false
+	case j.isEvacuated(oldest.id):
+		return !j.isEvacuated(j.segments[segments-1].id) // the copies need a segment that is not lost
 	case u.bytes <= min(j.cfg.RelocateBytes, oldest.size/4):
 		sparse := u.bytes <= j.cfg.SegmentBytes/sparseShare && u.entries <= sparseEntries
 		return segments > j.segmentsMax() || sparse && segments > savedSegments
@@ -297,12 +299,14 @@ func (w *writer) addRelocations() {
 		if !ok || at.segment != j.segments[0].id {
 			continue
 		}
-		e, err := j.get(id.group, id.index)
+		e, err := j.entryToRelocate(id, at.segment)
 		if err != nil {
 			// The entry stays where it is, unreadable; the caller that needs it gets the same error.
+			if w.unreadableSegment != at.segment {
+				j.host.Log.Error("an entry cannot be copied out of the oldest segment", "group", id.group, "index",
+					id.index, "error", err)
+			}
 			w.unreadableSegment = at.segment
-			j.host.Log.Error("an entry cannot be copied out of the oldest segment", "group", id.group, "index",
-				id.index, "error", err)
 			continue
 		}
 		if !j.reservations.claim(int64(recordHeaderBytes+len(e.Data)), int64(w.frame.capacity-len(w.frame.buffer))) {

@@ -36,9 +36,13 @@
 // the next one, whatever its size. A file system that copies on write allows no such reserve. There a full disk fails a
 // write or a sync, which is fatal, and Open returns node.ErrDiskFull until there is space.
 //
+// A segment file that is deleted, truncated or replaced while the journal is open is not fatal either. The journal
+// moves its entries to a new segment, or asks their groups for snapshots.
+//
 // # Files
 //
 // frame.go and segment.go define the format, and read.go reads it. index.go is the in-memory index, which both the
 // writer and recovery update. request.go, writer.go, build.go and roll.go are the writer. allocate.go allocates
-// segments. recover.go opens a journal, and stopped.go reads a possibly damaged journal offline.
+// segments, and lost.go replaces lost ones. recover.go opens a journal, and stopped.go reads a possibly damaged journal
+// offline.
 package wal

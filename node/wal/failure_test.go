@@ -29,18 +29,20 @@ func failingHost(t *testing.T, disk node.Disk) (node.Host, chan error) {
 	return host, ended
 }
 
-func TestAHostEndsWhenItsFolderIsDeleted(t *testing.T) {
+// The open files may be the last copy, so the journal's owner decides whether the host exits.
+func TestADeletedDataDirectoryIsReported(t *testing.T) {
 	data := t.TempDir()
 	host, ended := failingHost(t, nodetest.RealHostIn(t, "host", data).Disk)
 	j, err := Open(host, testDir, smallConfig())
 	require.NoError(t, err)
-	j.CheckFolder()
+	require.NoError(t, j.CheckFolder())
 	require.NoError(t, j.Group(1).SetHardState(HardState{Term: 1}))
-	require.NoError(t, os.RemoveAll(data))
-	j.CheckFolder()
-	require.ErrorIs(t, <-ended, fs.ErrNotExist)
-	require.ErrorIs(t, j.Group(1).SetHardState(HardState{Term: 2}), ErrPoisoned)
+	require.Eventually(t, func() bool { return os.RemoveAll(data) == nil }, time.Minute, time.Millisecond)
+	require.ErrorIs(t, j.CheckFolder(), ErrDirectoryDeleted)
+	require.ErrorIs(t, ErrDirectoryDeleted, fs.ErrNotExist, "which selects the exit code")
+	require.NoError(t, j.Group(1).SetHardState(HardState{Term: 2}))
 	require.NoError(t, j.Close())
+	require.Empty(t, ended)
 }
 
 func TestFailedWriteOrSyncIsFinal(t *testing.T) {
@@ -213,7 +215,7 @@ func TestHungDiskEndsAHostThatWritesNothing(t *testing.T) {
 		}
 		return nil
 	})
-	j.CheckFolder()
+	require.NoError(t, j.CheckFolder())
 	require.ErrorContains(t, why, "the disk hangs: a look at")
 	require.NoError(t, j.Close())
 }

@@ -133,16 +133,22 @@ func (g *Group) view(f func(*groupState)) {
 	}
 }
 
-// PinningIndex returns the group's last entry that keeps the oldest segment from being freed. It returns 0 unless the
-// journal has more than Config.MaxSegments segments, or the disk has no room for another. The group should compact its
-// log up to this entry.
+// PinningIndex returns the group's last entry that keeps a segment from being freed, or 0. The group should compact its
+// log up to this entry. Only two kinds of segments count: evacuated ones (lost.go), and the oldest one if the journal
+// has more than Config.MaxSegments segments or the disk has no room for another.
 func (g *Group) PinningIndex() (index uint64) {
 	g.view(func(s *groupState) {
-		if j := g.journal; len(j.segments) > j.cfg.MaxSegments || j.diskFull.Load() {
-			for i := range s.positions {
-				if s.positions[i].segment == j.segments[0].id {
-					index = s.first + uint64(i)
-				}
+		j := g.journal
+		oldest, through := j.segments[0].id, j.lostThrough.Load()
+		if len(j.segments) > j.cfg.MaxSegments || j.diskFull.Load() {
+			through = max(through, oldest)
+		}
+		if through < oldest {
+			return
+		}
+		for i := range s.positions {
+			if s.positions[i].segment <= through {
+				index = s.first + uint64(i)
 			}
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
 	"slices"
 	"sync"
@@ -28,7 +27,14 @@ type Journal struct {
 	salt  uint32 // what every CRC starts from
 	id    [journalIDBytes]byte
 	tasks *node.Tasks
-	lock  io.Closer
+
+	lockMu sync.Mutex // guards lock
+	lock   io.Closer
+
+	// The segments up to lostThrough are evacuated; see lost.go. Only CheckSegments uses latestLoss.
+	lostThrough   atomic.Uint64
+	latestLoss    string
+	evacuationDue chan struct{}
 
 	queue   chan *request
 	closing chan struct{} // closed by Close: no new requests
@@ -57,12 +63,15 @@ type Journal struct {
 	index    *index
 	segments []*segment // in use, oldest first; the last one is written to
 	files    map[uint64]*segment
+	expected map[uint64]expectedFile // all segment files by id, also spare and freed ones
 	stats    Stats
 
 	// Only OpenStopped sets these. ends is nil unless frames are lost; see KnowsEnd. lost says where entries lie that do
 	// not verify; see Group.MatchesDamaged.
 	ends map[uint32]bool
 	lost map[entryID]position
+	// lastUsed is the id of the last segment in which OpenStopped has found an intact frame.
+	lastUsed uint64
 }
 
 // Stats is a snapshot of a journal's counters and sizes.
@@ -105,16 +114,18 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 	}
 	j := &Journal{
 		host: host, dir: dir, cfg: cfg, lock: lock,
-		tasks:        host.Tasks.Group(),
-		queue:        make(chan *request, cfg.QueueDepth),
-		closing:      make(chan struct{}),
-		dead:         make(chan struct{}),
-		grown:        make(chan struct{}, 1),
-		trimDue:      make(chan struct{}, 1),
-		stopped:      make(chan struct{}),
-		index:        newIndex(cfg.CacheBytes),
-		reservations: spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
-		files:        map[uint64]*segment{},
+		tasks:         host.Tasks.Group(),
+		queue:         make(chan *request, cfg.QueueDepth),
+		closing:       make(chan struct{}),
+		dead:          make(chan struct{}),
+		grown:         make(chan struct{}, 1),
+		trimDue:       make(chan struct{}, 1),
+		stopped:       make(chan struct{}),
+		index:         newIndex(cfg.CacheBytes),
+		reservations:  spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
+		files:         map[uint64]*segment{},
+		expected:      map[uint64]expectedFile{},
+		evacuationDue: make(chan struct{}, 1),
 	}
 	if err := j.start(); err != nil {
 		j.tasks.Stop()
@@ -125,21 +136,6 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 
 // lockName is the file that a journal locks. It is there as long as the folder is.
 const lockName = "lock"
-
-// CheckFolder terminates the host if the journal's folder was deleted. Writes and syncs succeed all the same, because
-// the files are open. It also terminates a host whose disk hangs while nothing is written. One task at a time calls it.
-func (j *Journal) CheckFolder() {
-	_, err := j.folderWatch.do("a look at "+j.dir, func() error {
-		file, err := j.host.Disk.Open(path.Join(j.dir, lockName))
-		if err == nil {
-			_ = file.Close() // nothing was written
-		}
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		j.poison(fmt.Errorf("the folder was deleted: %w", err))
-	}
-}
 
 // makeDir makes a folder and those above it, and makes their names durable.
 func makeDir(disk node.Disk, dir string) error {
@@ -194,11 +190,13 @@ func (j *Journal) Close() error {
 // closeFiles closes every open segment and gives the lock back.
 func (j *Journal) closeFiles() error {
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	var errs []error
 	for _, s := range j.segments {
 		errs = append(errs, s.file.Close())
 	}
+	j.mu.Unlock()
+	j.lockMu.Lock()
+	defer j.lockMu.Unlock()
 	return errors.Join(append(errs, j.lock.Close())...)
 }
 

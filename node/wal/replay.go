@@ -27,6 +27,7 @@ func (j *Journal) replayAll(used []*foundFile) (recoveredTail, error) {
 		if err := r.segment(f, next, i == 0); err != nil {
 			return recoveredTail{}, err
 		}
+		j.expect(f.segment, r.last)
 	}
 	if err := j.index.recount(); err != nil {
 		return recoveredTail{}, &CorruptionError{File: used[0].name, Reason: fmt.Sprintf("the journal's oldest segment: %v",
@@ -81,6 +82,10 @@ func (r *replay) segment(f, next *foundFile, oldest bool) error {
 // written over its beginning, with the same sequence number. Any frame after that must have a higher number and contain
 // that frame's CRC, and nothing written so far does.
 func (r *replay) tail(f *foundFile, bad error) error {
+	if f.watermark.isSealed(f.size) {
+		return &CorruptionError{File: segmentPath(r.journal.dir, f.id+1), Reason: fmt.Sprintf(
+			"this segment is missing or has lost its checkpoint, but %s says that it was in use", f.name)}
+	}
 	if r.offset < f.watermark.end {
 		return r.corruption(f, fmt.Errorf("%w, but the segment was durable up to %d", bad, f.watermark.end))
 	}

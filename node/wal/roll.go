@@ -14,7 +14,24 @@ func (w *writer) roll() error {
 	if err != nil {
 		return fmt.Errorf("the journal's segment is full and there is no other: %w", err)
 	}
-	return w.startSegment(next)
+	previous, lastSequence := w.current, w.sequence
+	if err := w.startSegment(next); err != nil {
+		return err
+	}
+	return w.markSealed(previous, lastSequence)
+}
+
+// markSealed records in a segment that the next one has a durable checkpoint. Without that mark, a journal that has
+// lost its newest files would look complete. The mark goes into the first block, which wins if the sequences are equal.
+func (w *writer) markSealed(s *segment, lastSequence uint64) error {
+	if w.journal.isEvacuated(s.id) {
+		return nil // the write could need new space, and no recovery will read it
+	}
+	mark := watermark{segment: s.id, end: s.size + blockBytes, sequence: lastSequence}
+	if err := w.write(s, mark.encode(w.journal.salt), watermarkStart, true); err != nil {
+		return err
+	}
+	return w.sync(s)
 }
 
 // startSegment makes a prepared segment the current one by writing its first frame, the checkpoint. From then on the

@@ -102,6 +102,10 @@ type watermark struct {
 	sequence uint64
 }
 
+// isSealed reports whether the watermark says that the next segment was started. Such a watermark lies beyond the end
+// of the file, so earlier versions also reject a journal whose last segment has one.
+func (w watermark) isSealed(segmentBytes int64) bool { return w.end > segmentBytes }
+
 // encode returns the watermark as one block.
 func (w watermark) encode(salt uint32) []byte {
 	b := make([]byte, blockBytes)

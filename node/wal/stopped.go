@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
+	"slices"
 
 	"chasqui/node"
 )
@@ -27,10 +29,44 @@ func OpenStopped(host node.Host, dir string) (j *Journal, damage, err error) {
 	for _, f := range files {
 		j.segments, j.files[f.id] = append(j.segments, f.segment), f.segment
 	}
-	if damage != nil && len(files) == 0 {
+	if damage != nil && len(files) == 0 && !errors.Is(damage, fs.ErrNotExist) {
 		return nil, nil, errors.Join(fmt.Errorf("open journal %s: %w", dir, damage), j.Close())
 	}
-	return j, errors.Join(damage, j.salvage()), nil
+	if len(files) == 0 {
+		j.ends = map[uint32]bool{}
+	}
+	damage = errors.Join(damage, j.salvage())
+	if lostEnd := j.findLostEnd(); lostEnd != nil {
+		damage = errors.Join(damage, lostEnd)
+		j.ends = map[uint32]bool{}
+	}
+	return j, damage, nil
+}
+
+// findLostEnd returns an error if the files show that the last frames of the journal may be missing. No later frame can
+// reveal such a loss.
+func (j *Journal) findLostEnd() error {
+	for _, s := range slices.Backward(j.segments) {
+		reader := &segmentReader{segment: s}
+		blocks, err := reader.at(0, framesStart)
+		if err != nil {
+			return err
+		}
+		if header, bad := decodeSegmentHeader(blocks); bad == nil && header.size > s.size {
+			return fmt.Errorf("%s has %d of %d bytes", s.name, s.size, header.size)
+		}
+		mark, _ := decodeWatermarks(j.salt, s.id, blocks[min(len(blocks), watermarkStart):])
+		if mark.isSealed(s.size) && s.id >= j.lastUsed {
+			return fmt.Errorf("%s is missing or empty", segmentPath(j.dir, s.id+1))
+		}
+		if s.id <= j.lastUsed {
+			return nil
+		}
+	}
+	if len(j.segments) > 0 && j.segments[0].id > 1 || len(j.segments) > 1 && j.segments[0].size < framesStart {
+		return fmt.Errorf("the segments in %s that were in use are missing or empty", j.dir)
+	}
+	return nil
 }
 
 // KnowsEnd reports whether a journal that does not run certainly knows the last entry of a group. Otherwise later ones
@@ -82,7 +118,7 @@ func (j *Journal) salvage() (damage error) {
 					j.ends = map[uint32]bool{}
 				}
 			}
-			last, passed = h.sequence, salvaged{}
+			last, passed, j.lastUsed = h.sequence, salvaged{}, s.id
 			if err := decodeRecords(j.salt, h, payload, j.salvageRecord); err != nil {
 				damage = errors.Join(damage, fmt.Errorf("%s: %w", s.name, err))
 				j.ends = map[uint32]bool{}
@@ -92,6 +128,9 @@ func (j *Journal) salvage() (damage error) {
 		blocks, err := reader.at(watermarkStart, 2*blockBytes)
 		if durable, _ := decodeWatermarks(j.salt, s.id, blocks); err != nil || durable.sequence > last {
 			damage = errors.Join(damage, err, fmt.Errorf("%s: what was behind frame %d is damaged or missing", s.name, last))
+			if durable.isSealed(s.size) {
+				durable.end = 0 // the mark does not say where the last frame ends
+			}
 			if !passed.all(last, durable.sequence, durable.end) {
 				j.ends = map[uint32]bool{}
 			}

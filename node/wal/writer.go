@@ -110,6 +110,7 @@ func (w *writer) serve(ctx context.Context) {
 			runtime.Gosched()
 			w.drainQueue()
 			w.commit()
+			w.evacuateIfDue()
 			continue
 		}
 		select {
@@ -120,6 +121,8 @@ func (w *writer) serve(ctx context.Context) {
 				w.syncWatermark()
 			}
 			w.measured = w.sequence
+		case <-w.journal.evacuationDue:
+			w.evacuate()
 		case <-w.idle.C():
 			w.flushIdle()
 		case <-ctx.Done():
@@ -229,6 +232,7 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 	w.idle.Reset(w.journal.cfg.IdleDelay)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
+	w.journal.expect(s, end)
 	w.journal.stats.Frames++
 	w.journal.stats.BytesWritten += int64(len(bytes))
 	w.journal.stats.Sequence = w.sequence

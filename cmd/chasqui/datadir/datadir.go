@@ -14,6 +14,7 @@ import (
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
 	"chasqui/node/replication"
+	"chasqui/node/wal"
 )
 
 const (
@@ -63,10 +64,36 @@ func CheckJournalKept(disk node.Disk) error {
 		return err
 	}
 	names, err := disk.List(Journal)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(names, isSegment) {
+	hasContent := func(name string) bool { return isSegment(name) && !isEmpty(disk, path.Join(Journal, name)) }
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(names, hasContent) {
 		return fmt.Errorf("%w: the files in %s are gone. If they were moved, put them back", node.ErrDamaged, Journal)
 	}
 	return err
 }
 
 func isSegment(name string) bool { return path.Ext(name) == ".wal" }
+
+// isEmpty reports whether a file certainly has no bytes.
+func isEmpty(disk node.Disk, name string) bool {
+	_, err := identity.ReadFile(disk, name, 0)
+	return err == nil
+}
+
+// OpenJournal opens the journal of a data directory. It rejects a directory whose journal files are gone. A host that
+// started on it would vote as if it had never acknowledged anything, and two such hosts would outvote the third.
+func OpenJournal(host node.Host, cfg wal.Config) (*wal.Journal, error) {
+	if err := CheckJournalKept(host.Disk); err != nil {
+		return nil, err
+	}
+	return wal.Open(host, Journal, cfg)
+}
+
+// KeepFiles makes a running host write the small files of its data directory again if they are lost.
+func KeepFiles(folder *identity.Folder, replicas *replication.Groups) error {
+	keeper, err := folder.NewKeeper(RejoinFile, identity.KeyName+identity.FoundersSuffix, "shards", "joined-late")
+	if err != nil {
+		return err
+	}
+	replicas.KeepFiles(keeper.Restore)
+	return nil
+}
