@@ -114,7 +114,7 @@ func openReplicas(
 	if err := datadir.KeepInPlace(p.host); err != nil {
 		p.host.Log.Warn("files are still copied on write, so this host cannot work on a full disk", "error", err)
 	}
-	journal, err := wal.Open(p.host, datadir.Journal, cfg)
+	journal, err := datadir.OpenJournal(p.host, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the journal: %w", err)
 	}
@@ -137,7 +137,7 @@ func openReplicas(
 	p.atStop(p.replicas.Close)
 	p.setup.journal.Store(journal)
 	p.shows(journal.Metrics, p.replicas.Metrics)
-	return p.replicas, nil
+	return p.replicas, datadir.KeepFiles(p.folder, p.replicas)
 }
 
 // vitalsOf returns what reads the vitals of this process. replicas is nil if it has no data.
