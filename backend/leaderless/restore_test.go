@@ -87,7 +87,7 @@ func TestWhatIsLeftOfADamagedLogIsRead(t *testing.T) {
 			defer journal.Close()
 			logs = append(logs, journal.Group(1))
 		}
-		for i, want := range [][]string{{"early"}, {"early", "rotten", "late"}} {
+		for i, want := range [][]string{{"early", "late"}, {"early", "rotten", "late"}} {
 			stopped, damage := ReadStopped(logs[:i+1])
 			require.Error(t, damage)
 			var bodies []string

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/node/msgpack"
 	"chasqui/node/wal"
 )
 
@@ -34,11 +35,43 @@ func ReadStopped(logs []*wal.Group) (*Stopped, error) {
 	}
 	if damaged != nil {
 		rest, err := salvage(logs)
-		s.note(rest)
 		s.machine.merge(rest)
-		damaged = errors.Join(damaged, err)
+		damaged = errors.Join(damaged, err, s.machine.applyAfterGaps(logs))
+		s.note(rest)
+		s.note(s.machine)
 	}
 	return s, damaged
+}
+
+// applyAfterGaps applies the operations that follow an operation which all logs have lost. A delete names its message
+// by a dot, which is in the log, so a gap cannot make it hit another message.
+func (m *machine) applyAfterGaps(logs []*wal.Group) (failed error) {
+	later := map[Dot][]byte{}
+	for _, log := range logs {
+		failed = errors.Join(failed, eachEntry(log, func(entry *wal.Entry) error {
+			if entry.Kind != entryOperations {
+				return nil
+			}
+			r := msgpack.NewReader(entry.Data)
+			for r.Len() > 0 && r.Err() == nil {
+				at, data := Dot(r.Uint64()), r.Bytes(operationBytesMax)
+				if r.Err() == nil && !m.seen.covers(at) {
+					later[at] = data
+				}
+			}
+			return r.Finish()
+		}))
+	}
+	for _, at := range slices.Sorted(maps.Keys(later)) {
+		o, err := decode(later[at])
+		if err != nil {
+			failed = errors.Join(failed, err)
+			continue
+		}
+		m.seen[at.boot()] = at.number() - 1
+		m.apply(at.boot(), o, later[at])
+	}
+	return failed
 }
 
 // note raises UpTo to the latest time in a machine.
@@ -60,15 +93,36 @@ func (s *Stopped) Each(visit func(its *queue.Settings, found []queue.Peeked) err
 		if q.settings.version == 0 || q.settings.dropAtMs != 0 {
 			continue
 		}
-		for after, more := Dot(0), true; more; {
-			var found []queue.Peeked
-			found, more = q.peek(after, queue.PeekMax, s.UpTo.UnixMilli())
-			if err := visit(&q.settings.fromCatalog, found); err != nil {
-				return err
-			}
-			if len(found) > 0 {
-				after = Dot(found[len(found)-1].Seq)
-			}
+		if err := s.each(q, func(found []queue.Peeked) error { return visit(&q.settings.fromCatalog, found) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EachWithoutSettings is Each for the queues whose settings are lost. It passes the ID of the queue.
+func (s *Stopped) EachWithoutSettings(visit func(id uint64, found []queue.Peeked) error) error {
+	for _, id := range slices.Sorted(maps.Keys(s.machine.queues)) {
+		q := s.machine.queues[id]
+		if q.settings.version != 0 || q.messages.Len() == 0 {
+			continue
+		}
+		if err := s.each(q, func(found []queue.Peeked) error { return visit(id, found) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Stopped) each(q *contents, visit func([]queue.Peeked) error) error {
+	for after, more := Dot(0), true; more; {
+		var found []queue.Peeked
+		found, more = q.peek(after, queue.PeekMax, s.UpTo.UnixMilli())
+		if err := visit(found); err != nil {
+			return err
+		}
+		if len(found) > 0 {
+			after = Dot(found[len(found)-1].Seq)
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ type Stopped struct {
 	state    *queue.State
 	store    *segmentstore.Store
 	captured *queue.Capture // nil until it is needed
+	salvaged salvaged
 }
 
 // ReadStopped reads the replica with a number. Other copies of the slot may have log entries that it has lost.
@@ -65,6 +66,7 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 		return left, nil
 	}}
 	visit := func(found []queue.Peeked) error {
+		found = s.salvaged.withoutDeleted(id, found)
 		if reader.read(evicted(found)) != nil { // the other messages are worth reading all the same
 			for _, m := range evicted(found) {
 				unread[m.BodyRef().Segment] = true
@@ -80,10 +82,10 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 		if len(found) == 0 {
 			break
 		}
+		after = found[len(found)-1].Seq
 		if err := visit(found); err != nil {
 			return err
 		}
-		after = found[len(found)-1].Seq
 	}
 	return s.state.PeekSpilled(id, 0, s.records, visit)
 }
@@ -139,13 +141,22 @@ type stoppedMachine Stopped
 
 // Apply executes commands.
 func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
+	if len(m.salvaged.gaps) > 0 {
+		m.salvage(now, operations)
+		return make([]any, len(operations))
+	}
 	results := m.state.Apply(now, operations)
+	m.releaseStored()
+	return results
+}
+
+// releaseStored frees the memory of the closed segments that are on the disk.
+func (m *stoppedMachine) releaseStored() {
 	for _, segment := range m.state.TakeClosedSegments() {
 		if m.store.Complete(segment) {
 			m.state.ReleaseRecords(&segment)
 		}
 	}
-	return results
 }
 
 // Snapshot refuses, because it would write to the folder.

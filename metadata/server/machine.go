@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/level"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 )
@@ -73,14 +74,33 @@ func (m *machine) read(f func(c *catalog.Catalog)) {
 // ReadStopped reads the catalog from the data folder of a stopped metadata host. If the folder has several replicas,
 // because the loss of an earlier one was accepted, it uses the latest.
 func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
-	m, number, latest := newMachine(), uint32(groupCatalog), stopped.Latest(groupCatalog)
+	m := newMachine()
+	reached, err := stopped.Read(latestReplica(stopped), m)
+	return m.catalog, reached, err
+}
+
+// SalvageStopped is ReadStopped for a log with gaps. It applies the commands after a gap too. So the IDs and versions
+// in the result may differ from the real ones, and changes that depend on a lost one are missing.
+func SalvageStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
+	m := salvagingMachine{newMachine()}
+	reached, err := stopped.Read(latestReplica(stopped), m)
+	return m.catalog, reached, err
+}
+
+type salvagingMachine struct{ *machine }
+
+// Skip implements replication.Salvager. The gap may have raised the level, and later commands may need it.
+func (m salvagingMachine) Skip(replication.Gap) { m.SetLevel(level.Newest) }
+
+// latestReplica returns the number of the catalog's replica with the latest entry.
+func latestReplica(stopped *replication.Stopped) uint32 {
+	number, latest := uint32(groupCatalog), stopped.Latest(groupCatalog)
 	for _, held := range stopped.Numbers() {
 		if its := stopped.Latest(held); replicas.IsOfCatalog(held) && slices.Compare(its[:], latest[:]) > 0 {
 			number, latest = held, its
 		}
 	}
-	reached, err := stopped.Read(number, m)
-	return m.catalog, reached, err
+	return number
 }
 
 // ReadStoppedShard reads a shard from the data folder of a stopped metadata host. The returned Index is 0 if the folder

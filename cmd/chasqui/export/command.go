@@ -1,7 +1,7 @@
 // Package export is chasqui export: it writes the messages of stopped hosts to files, one for each queue.
 //
 // Reading order: command.go (the flags and the steps), keys.go (the catalog and what decrypts messages), replicas.go
-// (which copy of a slot is read), export.go (the files).
+// (which copy of a slot is read), export.go (the files), salvage.go (what is left after damage).
 package export
 
 import (
@@ -35,8 +35,14 @@ type Command struct {
 // Help is shown by chasqui export --help.
 func (*Command) Help() string {
 	return `For disaster recovery: the command writes all messages of stopped hosts to files, one for each queue. It changes nothing in the folders of the hosts, which may be
-on disks that are mounted read-only. If something is damaged, it reads the rest, and names the missing parts. Messages that other hosts acknowledged after
-the time in the column UP TO are missing too. Messages that consumers deleted after this time are still in the files.
+on disks that are mounted read-only. The files are complete up to the time in the column UP TO. Messages that other hosts acknowledged after
+this time are missing, and messages that consumers deleted after this time may still be in the files.
+
+If the journal is damaged, the command names the lost writes, and exports the messages of all intact writes, also of those after the damage. It cannot always tell
+which of these messages were deleted later, so it keeps them and marks them with "may_be_duplicate": true. A damaged snapshot is replaced by the previous
+snapshot and the journal. If these do not reach back far enough, the messages in the snapshot are missing.
+
+The exit code is 0 if nothing is damaged, and 8 after a partial rescue. It is 1 if the command has failed, or if messages could not be decrypted.
 
 The messages are encrypted. Their decryption needs the keyring and the catalog of the metadata hosts.
 
@@ -63,6 +69,7 @@ func (c *Command) Run(g *cli.Global) error {
 	e := &exporter{
 		openers: map[string]*encryption.Decrypter{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
 		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
+		salvagedOpeners: map[salvagedKey]*encryption.Decrypter{},
 	}
 	var hosts []*datadir.Stopped
 	for _, folder := range append([]string{c.Folder}, c.Also...) {
@@ -110,16 +117,20 @@ func (c *Command) Run(g *cli.Global) error {
 
 // tell says what was exported, and what is missing.
 func (c *Command) tell(g *cli.Global, e *exporter) error {
-	files, rows, sealed := []*exported{}, [][]string(nil), 0
+	files, rows, sealed, duplicates := []*exported{}, [][]string(nil), 0, 0
 	for _, name := range slices.Sorted(maps.Keys(e.files)) {
 		file := e.files[name]
 		files, sealed = append(files, file), sealed+file.Sealed
+		duplicates += file.MayBeDuplicates
 		rows = append(rows, []string{catalog.DisplayName(file.Queue), strconv.Itoa(file.Messages),
 			file.UpTo.Format(time.RFC3339), strconv.FormatUint(file.Entry, 10), file.File})
 	}
 	var incomplete error
-	if sealed+len(e.damaged) > 0 {
+	switch {
+	case sealed > 0:
 		incomplete = cli.Reported(cli.ExitFailed)
+	case len(e.damaged) > 0:
+		incomplete = cli.Reported(cli.ExitIncomplete)
 	}
 	err := cli.Show(g.Stdout, c.Output, map[string]any{"queues": files, "damaged": e.damaged,
 		"leaderless_left_out": false}, []string{"QUEUE", "MESSAGES", "UP TO", "LAST ENTRY", "FILE"}, rows)
@@ -132,6 +143,8 @@ func (c *Command) tell(g *cli.Global, e *exporter) error {
 	}{
 		{len(e.damaged) > 0, "messages may be missing, and other hosts may have them (--also):\n  " +
 			strings.Join(e.damaged, "\n  ")},
+		{duplicates > 0, fmt.Sprintf("%d messages may be duplicates, because consumers may have deleted them: their lines "+
+			"have \"may_be_duplicate\":true", duplicates)},
 		{sealed > 0, fmt.Sprintf("%d messages could not be decrypted and were skipped: another keyring, catalog or key "+
 			"management service has their keys", sealed)},
 	} {

@@ -33,6 +33,8 @@ type exported struct {
 	Account  string `json:"account"`
 	Queue    string `json:"queue"`
 	Messages int    `json:"messages"`
+	// MayBeDuplicates is how many of the messages are marked as possible duplicates.
+	MayBeDuplicates int `json:"may_be_duplicates"`
 	// Sealed is how many messages could not be opened. They are not in the file.
 	Sealed int `json:"sealed"`
 	// UpTo is the time up to which all copies are complete that the messages are from, and Entry the last log entry of the
@@ -50,7 +52,7 @@ type exporter struct {
 	host    node.Host // whose disk is the folder for the files
 	shown   *cli.Progress
 	keys    *encryption.DataKeys
-	sealed  bool                             // there is no keyring
+	keyring *encryption.Keyring              // nil if there is none
 	openers map[string]*encryption.Decrypter // by account
 	catalog *catalog.Catalog                 // nil if it was not read from a folder
 	queues  []*catalog.Queue                 // of that catalog, also those in shards
@@ -60,6 +62,12 @@ type exporter struct {
 	numbers map[queue.Target]uint32          // of queues
 	slots   map[queue.PartitionID]int        // in which of the slots a partition was found
 	damaged []string                         // what is damaged or missing
+
+	// The remaining fields are for damaged logs; see salvage.go.
+	withGaps        []replicaWithGaps
+	mayBeDuplicates bool             // applies to the messages that are being added
+	salvagedCatalog *catalog.Catalog // nil unless the catalog has gaps; its IDs may be wrong
+	salvagedOpeners map[salvagedKey]*encryption.Decrypter
 }
 
 // writtenMessage names a message that was read. queue is the number of the queue in exporter.numbers from which it
@@ -94,7 +102,11 @@ func (e *exporter) declare() error {
 		topics []queuefile.Topic
 	}
 	accounts := map[string]*account{}
-	for _, q := range e.queues { // a topic comes before its subscriptions
+	queues := e.queues
+	if e.salvagedCatalog != nil && e.salvagedCatalog.Ring() == nil {
+		queues = e.salvagedCatalog.AllQueues()
+	}
+	for _, q := range queues { // a topic comes before its subscriptions
 		its := accounts[q.Account]
 		if its == nil {
 			its = new(account)
@@ -183,6 +195,8 @@ type exportedMessage struct {
 	peek.Message
 	// ReadBy are the consumer groups that have passed a message of a log.
 	ReadBy []string `json:"read_by,omitempty"`
+	// MayBeDuplicate says that a consumer may have deleted the message, and that damage makes this impossible to tell.
+	MayBeDuplicate bool `json:"may_be_duplicate,omitempty"`
 }
 
 // add adds messages to the file of their queue. readBy returns ReadBy of one of them. It is nil if they are not from a
@@ -200,12 +214,15 @@ func (e *exporter) add(ctx context.Context, file *exported, its *queue.Settings,
 		if err != nil {
 			return err
 		}
-		message := exportedMessage{Message: frontend.Stored(found[i], opener)}
+		message := exportedMessage{Message: frontend.Stored(found[i], opener), MayBeDuplicate: e.mayBeDuplicates}
 		if message.Locked {
 			file.Sealed++
 			continue
 		}
 		file.Messages++
+		if message.MayBeDuplicate {
+			file.MayBeDuplicates++
+		}
 		if readBy != nil {
 			message.ReadBy = readBy(i)
 		}

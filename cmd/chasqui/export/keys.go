@@ -35,7 +35,7 @@ func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.
 	if err != nil && (c.Keyring != "" || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, err
 	}
-	e.sealed = keyring == nil
+	e.keyring = keyring
 	use := func(keys encryption.Store) func() {
 		e.keys = encryption.NewDataKeys(e.host, keys, keyring, nil)
 		return e.keys.Close
@@ -90,16 +90,27 @@ func (c *Command) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *export
 		defer host.Close()
 		hosts = append(hosts, host)
 	}
+	var intactUpTo, damagedUpTo uint64
 	latest, failed := latestCatalog(hosts, func(stopped *replication.Stopped) (*catalog.Catalog,
 		replication.ReplicaProgress,
 		error) {
 		found, reached, err := server.ReadStopped(stopped)
+		if reached.Index < reached.Last {
+			damagedUpTo = max(damagedUpTo, reached.Last)
+		}
 		if err == nil && !found.StoresQueues() {
 			e.place(found)
 			return nil, replication.ReplicaProgress{}, nil
 		}
+		intactUpTo = max(intactUpTo, reached.Index)
 		return found, reached, err
 	})
+	if intactUpTo < damagedUpTo {
+		e.salvageCatalog(hosts)
+	}
+	if latest == nil && e.salvagedCatalog != nil {
+		latest = catalog.New()
+	}
 	switch {
 	case latest != nil:
 		e.queues = latest.AllQueues()
@@ -185,11 +196,23 @@ func (foundKeys) SetDataKey(context.Context, *catalog.DataKey, uint64) error { r
 
 // opener returns what opens a message, nil if it is not sealed.
 func (e *exporter) opener(ctx context.Context, its *queue.Settings, m *queue.Peeked) (*encryption.Decrypter, error) {
-	if m.DataKey == 0 || e.openers[its.Account] != nil {
-		return e.openers[its.Account], nil
+	if m.DataKey == 0 || its.Account == unknownAccount {
+		return nil, nil
 	}
-	if e.sealed {
+	if e.keyring == nil {
 		return nil, cli.Misused("the messages are sealed: name the keyring of the frontends with --keyring")
+	}
+	opener, err := e.accountOpener(ctx, its)
+	if err == nil && !opener.Accepts(m.DataKey) && e.salvagedCatalog != nil {
+		return e.salvagedOpener(ctx, salvagedKey{its.Account, m.DataKey}), nil
+	}
+	return opener, err
+}
+
+// accountOpener returns what decrypts with the keys that the catalog has for the account of a queue.
+func (e *exporter) accountOpener(ctx context.Context, its *queue.Settings) (*encryption.Decrypter, error) {
+	if opener := e.openers[its.Account]; opener != nil {
+		return opener, nil
 	}
 	opener, err := e.keys.Decrypter(ctx, &catalog.Queue{Account: its.Account, Name: its.Name})
 	if errors.Is(err, errNoDataKey) {

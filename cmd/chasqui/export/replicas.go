@@ -25,6 +25,12 @@ type replica struct {
 	number uint32
 }
 
+// replicaWithGaps is a copy of a slot that has been read, and whose messages have yet to be written.
+type replicaWithGaps struct {
+	*slot.Stopped
+	number uint32
+}
+
 // slotCopies returns the copies of each slot. Only the catalog knows to which slot a replica belongs that was added
 // later. If it does not know one any more, because another took its place, the replica's number has copies of its own.
 // Those come last, and the one with the latest entry first: if two are of one slot, it has the most.
@@ -60,7 +66,7 @@ func latestOf(copies []replica) (latest [2]uint64) {
 }
 
 // readAll writes the messages of all slots. Partitions that were on their way to another slot come last, because that
-// slot may have them too.
+// slot may have them too. Only replicas with gaps come after them.
 func (e *exporter) readAll(ctx context.Context, hosts []*datadir.Stopped) error {
 	var moving []*slot.Stopped
 	for i, copies := range e.slotCopies(hosts) {
@@ -74,6 +80,11 @@ func (e *exporter) readAll(ctx context.Context, hosts []*datadir.Stopped) error 
 	for _, read := range moving {
 		incomplete = append(incomplete, read.OpenMigrants()...)
 		if err := e.readPartitions(ctx, read, 0); err != nil { // which is no slot's number here
+			return err
+		}
+	}
+	for _, one := range e.withGaps {
+		if err := e.readWithGaps(ctx, one); err != nil {
 			return err
 		}
 	}
@@ -95,6 +106,7 @@ func (e *exporter) readSlot(ctx context.Context, slotNumber int, copies []replic
 		return slices.Compare(latestB[:], latestA[:])
 	})
 	var damaged []string
+	var withGaps []replicaWithGaps
 	last := uint64(0)
 	for _, one := range copies {
 		last = max(last, one.Replicas.Latest(one.number)[1])
@@ -104,29 +116,35 @@ func (e *exporter) readSlot(ctx context.Context, slotNumber int, copies []replic
 			continue
 		}
 		last = max(last, read.Last)
+		if len(read.Gaps()) > 0 {
+			damaged = append(damaged, describeGaps(one.number, read)...)
+			withGaps = append(withGaps, replicaWithGaps{read, one.number})
+			continue
+		}
 		if err := e.readPartitions(ctx, read, slotNumber); err != nil {
 			return nil, err
 		}
 		if read.HasMigrants() {
 			moving = append(moving, read)
 		}
-		if read.Index < read.Last {
-			damaged = append(damaged, fmt.Sprintf("replica %d: log entries %d to %d are damaged or missing", one.number,
-				read.Index+1, read.Last))
-		}
-		if read.Unread > 0 {
-			damaged = append(damaged, fmt.Sprintf("replica %d: %d parts of long backlogs are damaged or missing",
-				one.number, read.Unread))
-		}
-		if read.Index == read.Last && read.Unread == 0 {
+		damaged = append(damaged, describeUnread(one.number, read)...)
+		if read.Unread == 0 {
 			if read.Index == last {
-				damaged = nil // this copy has what the others lack
+				damaged, withGaps = nil, nil // this copy has what the others lack
 			}
 			break
 		}
 	}
-	e.damaged = append(e.damaged, damaged...)
+	e.damaged, e.withGaps = append(e.damaged, damaged...), append(e.withGaps, withGaps...)
 	return moving, nil
+}
+
+// describeUnread says which stored messages of a replica could not be read.
+func describeUnread(number uint32, read *slot.Stopped) []string {
+	if read.Unread == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("replica %d: %d parts of long backlogs are damaged or missing", number, read.Unread)}
 }
 
 // othersOf returns the other copies of a slot if any journal is damaged.
@@ -142,7 +160,8 @@ func othersOf(copies []replica, one replica) (others []replication.Copy) {
 	return others
 }
 
-// readPartitions writes the messages of all partitions of a replica that were not read from another one.
+// readPartitions writes the messages of all partitions of a replica that were not read from another one. A replica
+// with gaps may be out of date about where a partition is, so all its partitions are read.
 func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotNumber int) error {
 	settings := read.Queues()
 	for _, id := range slices.SortedFunc(maps.Keys(settings), queue.PartitionID.Compare) {
@@ -150,7 +169,8 @@ func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotN
 			return ctx.Err()
 		}
 		its := settings[id]
-		if from, ok := e.slots[id]; ok && from != slotNumber || its.Name == "" {
+		from, wasRead := e.slots[id]
+		if wasRead && from != slotNumber && len(read.Gaps()) == 0 || its.Name == "" {
 			continue
 		}
 		e.slots[id] = slotNumber
@@ -186,12 +206,23 @@ func (e *exporter) readLeaderless(ctx context.Context, hosts []*datadir.Stopped)
 			logs[number] = append(logs[number], log)
 		}
 	}
+	// A journal may have lost the last entry of a log, which leaves no gap in it.
+	e.mayBeDuplicates = !slices.ContainsFunc(hosts, func(h *datadir.Stopped) bool { return h.Replicas.Damage == nil })
 	for _, number := range slices.Sorted(maps.Keys(logs)) {
 		read, damage := leaderless.ReadStopped(logs[number])
 		if damage != nil {
 			e.damaged = append(e.damaged, strings.ReplaceAll(damage.Error(), "\n", "; "))
 		}
 		if err := read.Each(func(its *queue.Settings, found []queue.Peeked) error {
+			return e.add(ctx, e.file(its, read.UpTo, 0), its, found, nil)
+		}); err != nil {
+			return err
+		}
+		if damage == nil {
+			continue
+		}
+		if err := read.EachWithoutSettings(func(id uint64, found []queue.Peeked) error {
+			its := e.settingsOf(ctx, id, found[0])
 			return e.add(ctx, e.file(its, read.UpTo, 0), its, found, nil)
 		}); err != nil {
 			return err

@@ -129,7 +129,8 @@ func (w *Export) compare(e *export) {
 		return // the cluster may not have been founded yet
 	}
 	_, text, _ := strings.Cut("\n"+e.end.Said, "\n{\n")
-	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || e.end.Code > cluster.ExitError {
+	unexpectedCode := e.end.Code > cluster.ExitError && e.end.Code != cluster.ExitIncomplete
+	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || unexpectedCode {
 		wrong("the command ends with code %d: %s", e.end.Code, cluster.Excerpt(e.end.Said))
 		return
 	}
