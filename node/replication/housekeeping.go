@@ -39,6 +39,10 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.watchClocks()
 		r.askForDigest(ctx)
 		r.raiseLevel(ctx)
+		if r.groups.directoryDeleted.Load() { // no file can be written, and lostfiles.go reports that
+			timer.Reset(node.UntilAligned(clock, r.cfg.CheckInterval))
+			continue
+		}
 		r.freeDiskSpace()
 		var failed error
 		lost := (round%folderRounds == 0 || r.snapshots.lost.Load()) && r.snapshotIsLost()
@@ -93,9 +97,6 @@ const folderRounds = 10
 // snapshotIsLost reports whether the snapshots were deleted, truncated or replaced, so that the replica could not start
 // again.
 func (r *Replica) snapshotIsLost() bool {
-	if r.groups.directoryDeleted.Load() {
-		return false // no snapshot can be written, and lostfiles.go reports the cause
-	}
 	first, applied := r.group.FirstIndex(), r.Applied() // before the look, because a snapshot comes before it cuts the log
 	latest, err := r.snapshots.latestIntact()
 	if err != nil {

@@ -282,7 +282,7 @@ func (s *spaceMonitor) report(before SpaceState, now Space, text string) {
 	s.mu.Lock()
 	details := s.details
 	s.mu.Unlock()
-	if now.State != SpaceFine && details != nil {
+	if now.State != SpaceFine && details != nil && !s.groups.directoryDeleted.Load() { // a purge would not help then
 		text += details()
 	}
 	problems := s.groups.host.Problems
