@@ -197,7 +197,7 @@ func TestExportRescuesTheMessagesOfAllIntactWrites(t *testing.T) {
 				continue
 			}
 			d.requireRescued(got, intact, sent, hit, seed)
-			if code != cli.ExitIncomplete { // only a frame's header is damaged
+			if code != cli.ExitFailed { // only a frame's header is damaged
 				require.Equal(d, intact, got, "seed %d: exit code %d", seed, code)
 			}
 		}
@@ -234,7 +234,7 @@ func TestExportReadsAroundDamagedSnapshots(t *testing.T) {
 
 		d.eachFile("alone/snapshots/group-1/*.snap", func(name string) error { return os.Truncate(name, 100) })
 		got, code := d.rescue("alone")
-		require.Equal(d, cli.ExitIncomplete, code)
+		require.Equal(d, cli.ExitFailed, code)
 		require.Equal(d, "last", got[*last.MessageId].Body)
 		maps.DeleteFunc(intact, func(id string, _ rescuedMessage) bool { return got[id].ID == "" })
 		d.requireRescued(got, intact, sent, nil, "no snapshot")

@@ -42,7 +42,7 @@ If the journal is damaged, the command names the lost writes, and exports the me
 which of these messages were deleted later, so it keeps them and marks them with "may_be_duplicate": true. A damaged snapshot is replaced by the previous
 snapshot and the journal. If these do not reach back far enough, the messages in the snapshot are missing.
 
-The exit code is 0 if nothing is damaged, and 8 after a partial rescue. It is 1 if the command has failed, or if messages could not be decrypted.
+The exit code is 1 if something is damaged or cannot be decrypted. The files then have what was rescued.
 
 The messages are encrypted. Their decryption needs the keyring and the catalog of the metadata hosts.
 
@@ -126,11 +126,8 @@ func (c *Command) tell(g *cli.Global, e *exporter) error {
 			file.UpTo.Format(time.RFC3339), strconv.FormatUint(file.Entry, 10), file.File})
 	}
 	var incomplete error
-	switch {
-	case sealed > 0:
+	if sealed+len(e.damaged) > 0 {
 		incomplete = cli.Reported(cli.ExitFailed)
-	case len(e.damaged) > 0:
-		incomplete = cli.Reported(cli.ExitIncomplete)
 	}
 	err := cli.Show(g.Stdout, c.Output, map[string]any{"queues": files, "damaged": e.damaged,
 		"leaderless_left_out": false}, []string{"QUEUE", "MESSAGES", "UP TO", "LAST ENTRY", "FILE"}, rows)

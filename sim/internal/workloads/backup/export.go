@@ -129,8 +129,7 @@ func (w *Export) compare(e *export) {
 		return // the cluster may not have been founded yet
 	}
 	_, text, _ := strings.Cut("\n"+e.end.Said, "\n{\n")
-	unexpectedCode := e.end.Code > cluster.ExitError && e.end.Code != cluster.ExitIncomplete
-	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || unexpectedCode {
+	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || e.end.Code > cluster.ExitError {
 		wrong("the command ends with code %d: %s", e.end.Code, cluster.Excerpt(e.end.Said))
 		return
 	}
