@@ -17,7 +17,7 @@ func TestRotationInAVersionedBucketSaysThatItFreesNothing(t *testing.T) {
 	server := httptest.NewServer(gofakes3.New(objects).Server())
 	defer server.Close()
 	dev := devOf(t, "--slots=1")
-	defer start(t, dev.Listen, dev.run).stop()
+	defer start(t, dev.Listen, dev.RunUntil).stop()
 	for name, value := range map[string]string{"AWS_ENDPOINT_URL_S3": server.URL, "AWS_REGION": "us-east-1",
 		"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
 		"CHASQUI_ENDPOINT": "http://" + dev.Listen, "CHASQUI_DATA": dev.Data} {

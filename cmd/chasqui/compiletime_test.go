@@ -48,15 +48,14 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 	}
 }
 
-// compiledPackage is one of the project's packages that the binary imports.
+// compiledPackage is one of the project's packages in the binary.
 type compiledPackage struct {
 	name         string // without the name of the module
 	source, code []byte
 }
 
 func compiledPackages(t *testing.T) (packages []compiledPackage) {
-	imports := strings.Fields(goList(t, "-f", `{{join .Imports " "}}`, "."))
-	listed := goList(t, append([]string{"-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export"}, imports...)...)
+	listed := goList(t, "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export", ".")
 	prefix := modulePrefix(t)
 	for decoder := json.NewDecoder(strings.NewReader(listed)); decoder.More(); {
 		var entry struct {

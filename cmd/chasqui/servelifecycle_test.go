@@ -54,8 +54,8 @@ func (d *drill) fails(line string) (printed string, err error) {
 	return out.String(), err
 }
 
-// damageJournal overwrites the middle of the first segment of a stopped machine.
-func (d *drill) damageJournal(machine string) {
+// overwriteJournal overwrites the middle of the first segment of a stopped machine.
+func (d *drill) overwriteJournal(machine string) {
 	segments, err := filepath.Glob(filepath.Join(machine, datadir.Journal, "*.wal"))
 	require.NoError(d, err)
 	content, err := os.ReadFile(segments[0])
@@ -94,7 +94,7 @@ func TestDamageOfTheFirstMachineGetsTheAdviceForItsState(t *testing.T) {
 		d.awaitStatus("must keep up")
 		d.stop(machineC)
 		d.stop(machineA)
-		d.damageJournal(machineA)
+		d.overwriteJournal(machineA)
 		_, err := d.fails(d.lines[machineA])
 		require.ErrorContains(d, err, onlyCopy)
 		require.NotContains(d, err.Error(), copyFromOthers)
@@ -111,7 +111,7 @@ func TestDamageOfTheFirstMachineGetsTheAdviceForItsState(t *testing.T) {
 		d.newcomer(machineC)
 		d.awaitStatus(survivesOne)
 		d.stop(machineA)
-		d.damageJournal(machineA)
+		d.overwriteJournal(machineA)
 		_, err := d.fails(d.lines[machineA])
 		require.ErrorContains(d, err, copyFromOthers)
 		d.setAside(machineA)

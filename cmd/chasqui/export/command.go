@@ -95,7 +95,7 @@ func (c *Command) Run(g *cli.Global) error {
 	defer e.shown.Stop()
 	ctx, release := cli.UntilSignal()
 	defer release()
-	closeKeys, err := c.findKeys(ctx, g, hosts, e)
+	closeKeys, err := findKeys(ctx, c, g, hosts, e)
 	if err != nil {
 		return err
 	}
@@ -112,11 +112,12 @@ func (c *Command) Run(g *cli.Global) error {
 	if err := e.declare(); err != nil {
 		return err
 	}
-	return c.tell(g, e)
+	return tell(c, g, e)
 }
 
-// tell says what was exported, and what is missing.
-func (c *Command) tell(g *cli.Global, e *exporter) error {
+// tell says what was exported, and what is missing. It is no method, because importers of Command would then compile
+// the generic types behind exporter again.
+func tell(c *Command, g *cli.Global, e *exporter) error {
 	files, rows, sealed, duplicates := []*exported{}, [][]string(nil), 0, 0
 	for _, name := range slices.Sorted(maps.Keys(e.files)) {
 		file := e.files[name]

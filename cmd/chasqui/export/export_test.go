@@ -26,10 +26,10 @@ import (
 func TestAnIncompleteExportFails(t *testing.T) {
 	for _, form := range []string{"table", "json"} {
 		command, global := &Command{Output: form}, &cli.Global{Stdout: io.Discard, Stderr: io.Discard}
-		require.NoError(t, command.tell(global, &exporter{}))
-		require.Equal(t, cli.Reported(cli.ExitFailed), command.tell(global, &exporter{damaged: []string{"a file"}}), form)
+		require.NoError(t, tell(command, global, &exporter{}))
+		require.Equal(t, cli.Reported(cli.ExitFailed), tell(command, global, &exporter{damaged: []string{"a file"}}), form)
 		sealed := &exporter{files: map[string]*exported{"q": {Sealed: 1}}}
-		require.Equal(t, cli.Reported(cli.ExitFailed), command.tell(global, sealed), form)
+		require.Equal(t, cli.Reported(cli.ExitFailed), tell(command, global, sealed), form)
 	}
 }
 

@@ -25,7 +25,7 @@ import (
 
 // findKeys finds what opens the messages, the keyring and the data keys of the catalog, and what the catalog knows of
 // replicas.
-func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.Stopped,
+func findKeys(ctx context.Context, c *Command, g *cli.Global, hosts []*datadir.Stopped,
 	e *exporter) (release func(), err error) {
 	file := c.Keyring
 	if file == "" {
@@ -40,7 +40,7 @@ func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.
 		e.keys = encryption.NewDataKeys(e.host, keys, keyring, nil)
 		return e.keys.Close
 	}
-	if e.catalog, err = c.readCatalog(g, hosts, e); err != nil {
+	if e.catalog, err = readCatalog(c, g, hosts, e); err != nil {
 		return nil, err
 	}
 	if e.catalog != nil {
@@ -75,7 +75,7 @@ func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.
 
 // readCatalog returns the latest catalog in the folders, nil if there is none. It also finds what the catalog knows of
 // queues.
-func (c *Command) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *exporter) (*catalog.Catalog, error) {
+func readCatalog(c *Command, g *cli.Global, hosts []*datadir.Stopped, e *exporter) (*catalog.Catalog, error) {
 	if len(c.Catalog) > 0 {
 		hosts = nil
 	}
