@@ -70,6 +70,9 @@ func (k *Keyring) SaveNew(disk node.Disk, name string) error {
 	return k.Save(disk, name)
 }
 
+// Equal reports whether two keyrings have the same file.
+func (k *Keyring) Equal(other *Keyring) bool { return k.text() == other.text() }
+
 // text returns the content of the keyring's file.
 func (k *Keyring) text() string {
 	text := fileHead + "\n"

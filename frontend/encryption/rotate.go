@@ -125,7 +125,11 @@ func (k *Keyring) use(print []byte) KeyUse {
 
 // FetchKeyUse returns what the frontend at address does with the first key of the keyring.
 func (k *Keyring) FetchKeyUse(ctx context.Context, client caller, address string) (KeyUse, error) {
-	answer, err := client.Call(ctx, address, MethodHolds, fingerprint(k.keys[0]))
+	return fetchKeyUse(ctx, client, address, k.keys[0])
+}
+
+func fetchKeyUse(ctx context.Context, client caller, address string, key [keyBytes]byte) (KeyUse, error) {
+	answer, err := client.Call(ctx, address, MethodHolds, fingerprint(key))
 	if err == nil && len(answer) != 1 {
 		err = fmt.Errorf("an answer of %d bytes", len(answer))
 	}

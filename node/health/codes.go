@@ -56,6 +56,8 @@ const (
 	MetadataUnreachable Code = "metadata-unreachable"
 	// MessagesLocked: a frontend cannot open messages.
 	MessagesLocked Code = "messages-locked"
+	// KeyringFileLost: a frontend would lose a key that the cluster needs if it restarted with its keyring file.
+	KeyringFileLost Code = "keyring-file-lost"
 	// MessagesMissing: messages of a backlog are damaged on the disks of all hosts that should have them.
 	MessagesMissing Code = "messages-missing"
 	// PushStopped: an application wants no more messages of a queue that are pushed to it.
@@ -334,6 +336,10 @@ var kinds = map[Code]kind{
 		"If this keyring is lost, follow \"chasqui keyring renew --help\": replace the " +
 		"access keys (chasqui key rotate), make the schedules again, and then purge the queue (chasqui queue purge). " +
 		"If the text names another cause, remove it."},
+	// A file that is being copied may be incomplete at one read, so it must be lost at three reads in a row.
+	KeyringFileLost: {severity: Critical, after: 12 * time.Second,
+		remedy: "Run \"chasqui keyring save\" now: the host then writes the file again from memory. Or put the " +
+			"right file back. The host needs it at every start, so keep a copy in a safe place instead of moving it."},
 	MessagesMissing: {severity: Critical, remedy: "Bring back the hosts that are down, or start those again that the " +
 		"text names: they may have the messages. If that does not help, \"chasqui queue give-up\" shows what is " +
 		"lost, saves the rest, and unblocks the queue."},

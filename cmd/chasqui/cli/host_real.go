@@ -88,6 +88,12 @@ func SameFileSystem(a, b string) bool { return real.SameFileSystem(a, b) }
 // PassesLink reports whether a local path below a directory leads through a symbolic link. It follows no link.
 func PassesLink(directory, below string) bool { return real.PassesLink(directory, below) }
 
+// IsStream reports whether a path leads to a pipe or a device, whose content cannot be read twice.
+func IsStream(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
+}
+
 // FollowLinks returns where a path leads, because a node.Disk follows no link out of its own folder. A
 // path that leads nowhere stays as it is.
 func FollowLinks(path string) string {

@@ -108,5 +108,8 @@ func SameFileSystem(_, _ string) bool { return false }
 // PassesLink returns false: a simulated disk has no links.
 func PassesLink(_, _ string) bool { return false }
 
+// IsStream returns false: a simulated disk has no pipes.
+func IsStream(string) bool { return false }
+
 // FollowLinks returns the path: a simulated disk has no links.
 func FollowLinks(path string) string { return path }

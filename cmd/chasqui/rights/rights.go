@@ -105,6 +105,8 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	encryption.MethodRewrap: {"keyring_rewrap", frontendHost},
 	encryption.MethodBackup: {"keyring_backup", frontendHost},
 	encryption.MethodShare:  {"keyring_share", frontendHost},
+	encryption.MethodSave:   {"keyring_save", frontendHost},
+	encryption.MethodNeeded: {"keyring_needed", frontendHost},
 	peek.Method:             {"frontend_peek", frontendHost},
 	peek.MethodRemove:       {"frontend_remove", frontendHost},
 }
@@ -226,6 +228,8 @@ var callers = map[rpc.Method][]string{
 	encryption.MethodHolds:  {operator},
 	encryption.MethodRewrap: {operator},
 	encryption.MethodBackup: {operator},
+	encryption.MethodSave:   {operator},
+	encryption.MethodNeeded: {operator},
 	encryption.MethodShare:  {everyRole},
 }
 

@@ -20,6 +20,7 @@ var untyped = map[string]string{
 	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|(config )?check|` +
 		`queue export|move status|msg tail|console`: "it changes nothing",
 	`context .*|host key|keyring create`: "it changes only files, which no running host has",
+	`keyring save`:                       "no simulated operator deletes the keyring of a running host. Drills run it",
 	`exam`:                               "it needs real processes",
 	`msg remove`:                         "the judges know only the deletes of clients. Drills in cmd/chasqui run it",
 	`msg (send|receive|delete|cancel)`:   "it is a client of SQS. Simulated clients call the actions themselves",

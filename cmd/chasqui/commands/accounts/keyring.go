@@ -24,6 +24,7 @@ type KeyringCommands struct {
 	Forget keyringForgetCommand `cmd:"" help:"Remove the keys that are no longer needed."`
 	Export keyringExportCommand `cmd:"" help:"Write a copy of a keyring that only a passphrase decrypts."`
 	Import keyringImportCommand `cmd:"" help:"Restore a keyring from an exported copy."`
+	Save   keyringSaveCommand   `cmd:"" help:"Have running frontends write a lost keyring file again from memory."`
 	Rewrap keyringRewrapCommand `cmd:"" help:"Encrypt data keys with the newest version of a key in a key management service."`
 	Renew  keyringRenewCommand  `cmd:"" help:"Continue with a new keyring after the old one, and with it all messages, was lost."`
 }
