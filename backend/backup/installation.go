@@ -37,6 +37,9 @@ type Installation struct {
 	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
 	// SigningKey returns the key for a new backup, from a keyring that fits the data keys. It is nil without a keyring.
 	SigningKey func(ctx context.Context, backup uint64, dataKeys []*catalog.DataKey) ([]byte, error)
+	// Fingerprints identifies the keys of the keyring that a new backup needs. hasSigned reports whether one of Keys has
+	// signed the backup. If Fingerprints is nil, the catalog does not learn these keys.
+	Fingerprints func(ctx context.Context, backup uint64, hasSigned func(key []byte) bool) ([]byte, error)
 	// Opens returns an error if the frontends cannot decrypt a data key.
 	Opens func(ctx context.Context, key *catalog.DataKey) error
 }
@@ -158,8 +161,29 @@ func (in *Installation) persist(ctx context.Context, most time.Duration, try fun
 
 // noteMade records the backup in the catalog, so that status and metrics can show its age.
 func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
+	fingerprints, err := in.fingerprints(ctx, m)
+	if err != nil { // the backup is good without them
+		in.Say("warning: chasqui check cannot test a copy of the keyring against this backup: " + err.Error())
+	}
 	return in.persist(ctx, silenceMax, func(ctx context.Context) error {
 		return in.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID,
-			AgeMs: max(0, node.Since(in.Host.Clock, m.Began).Milliseconds())})
+			AgeMs: max(0, node.Since(in.Host.Clock, m.Began).Milliseconds()), Fingerprints: fingerprints})
+	})
+}
+
+// fingerprints identifies the keys that a backup needs. It returns nil if the catalog cannot record them.
+func (in *Installation) fingerprints(ctx context.Context, m *Manifest) ([]byte, error) {
+	if in.Fingerprints == nil || m.Signature == "" {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
+	defer cancel()
+	topology, err := in.Catalog.Topology(ctx)
+	if err != nil || topology.Level < feature.BackupFingerprints {
+		return nil, err
+	}
+	return in.Fingerprints(ctx, m.ID, func(key []byte) bool {
+		_, err := signer([][]byte{key}, m)
+		return err == nil
 	})
 }

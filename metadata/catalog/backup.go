@@ -226,11 +226,14 @@ type BackupNote struct {
 	// Report is the result of an inspection. Lost says that a backup of the machine's previous report has vanished.
 	Report BackupReport
 	Lost   bool
+	// Fingerprints become WrittenBackup.Fingerprints (BackupMade).
+	Fingerprints []byte
 }
 
 // Fields implements msgpack.Record.
 func (n *BackupNote) Fields(f *msgpack.Fields) {
-	later := f.Begin(6, n.IfVersion != 0, n.Place != BackupPlace{}, n.Report != BackupReport{}, n.Lost)
+	later := f.Begin(6, n.IfVersion != 0, n.Place != BackupPlace{}, n.Report != BackupReport{}, n.Lost,
+		len(n.Fingerprints) > 0)
 	msgpack.Number(f, &n.Step, uint64(SeriesBegun))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
@@ -249,6 +252,9 @@ func (n *BackupNote) Fields(f *msgpack.Fields) {
 	if later > 3 {
 		f.Bool(&n.Lost)
 	}
+	if later > 4 {
+		f.Bytes(&n.Fingerprints, fingerprintsBytesMax)
+	}
 }
 
 func (n *BackupNote) validate() error {
@@ -256,6 +262,9 @@ func (n *BackupNote) validate() error {
 		len(n.Identities) > NotedIdentitiesMax {
 		return fmt.Errorf("step %d of backup %d, which is %d ms old, with %d identities and %d queues", n.Step, n.Backup,
 			n.AgeMs, len(n.Identities), 8*len(n.Filled))
+	}
+	if len(n.Fingerprints) > fingerprintsBytesMax {
+		return fmt.Errorf("the fingerprints of backup %d have %d bytes", n.Backup, len(n.Fingerprints))
 	}
 	for _, i := range n.Identities {
 		if err := i.IdentityID.validate(); err != nil {
@@ -282,6 +291,7 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		b.LatestMs = max(b.LatestMs, c.nowMs-n.AgeMs)
 		if c.Level >= feature.BackupReports { // the command of an earlier release sends no BackupWritten
 			b.noteWritten(n.Backup)
+			b.noteFingerprints(n.Backup, n.Fingerprints)
 		}
 	case n.Step == RestoreBegun:
 		if b.Restored != n.Backup {

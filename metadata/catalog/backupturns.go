@@ -88,6 +88,8 @@ type WrittenBackup struct {
 	ID uint64
 	// Count is BackupTurns.Count at that time.
 	Count uint64
+	// Fingerprints identify the keys of the keyring that a restore needs. They are unknown if this is empty.
+	Fingerprints []byte
 }
 
 // writtenBackupsMax bounds Backups.Written.
@@ -95,9 +97,10 @@ const writtenBackupsMax = 64
 
 // Fields implements msgpack.Record.
 func (w *WrittenBackup) Fields(f *msgpack.Fields) {
-	f.Begin(2)
+	f.Begin(3)
 	f.Uint64(&w.ID)
 	f.Uint64(&w.Count)
+	f.Bytes(&w.Fingerprints, fingerprintsBytesMax)
 }
 
 // Tracks reports whether Written must have the good backup with a serial number, if this cluster has made it.

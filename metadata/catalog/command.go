@@ -156,6 +156,8 @@ func (c *Command) Level() int {
 		}
 	}
 	switch {
+	case len(c.Note.Fingerprints) > 0:
+		return feature.BackupFingerprints
 	case c.Note.Step >= BackupWritten:
 		return feature.BackupReports
 	case c.Note.Step >= TurnHeld:

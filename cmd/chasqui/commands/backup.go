@@ -297,6 +297,13 @@ func reach(a *access.Admin, given []cli.Address, use func(in *backup.Installatio
 			}
 			return key, err
 		}
+		in.Fingerprints = func(ctx context.Context, id uint64, hasSigned func([]byte) bool) ([]byte, error) {
+			known, err := frontends(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return encryption.FetchNeeded(ctx, a.Host.Tasks, a.RPC, known, id, hasSigned)
+		}
 		return use(in)
 	})
 }

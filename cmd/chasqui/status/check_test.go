@@ -16,7 +16,6 @@ import (
 	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/hostsetup"
-	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
@@ -29,6 +28,7 @@ func checked(change func(*survey)) (checks map[string]Check, exit error) {
 	now := time.Unix(1_800_000_000, 0)
 	s := &survey{Report: newReport(now, nil), flags: &CheckCommand{KeyringCopy: "copy", BackupAge: 36 * time.Hour}}
 	s.Level, s.Backup = level.Newest, &Backup{Began: now.Add(-35 * time.Hour), Watched: true}
+	s.keyringCopy = testedCopy{decryptsCatalog: true, latestBackup: keysPresent}
 	s.status = &metadata.Status{Slots: make([]metadata.SlotStatus, 1)}
 	slot := &s.status.Slots[0]
 	for _, id := range []string{"a", "b", "c"} {
@@ -38,7 +38,7 @@ func checked(change func(*survey)) (checks map[string]Check, exit error) {
 		s.status.Edge = append(s.status.Edge, metadata.EdgeView{EdgeInfo: metadata.EdgeInfo{Role: "frontend", ID: id}})
 		slot.Replicas = append(slot.Replicas,
 			metadata.ReplicaStatus{HostID: id, Heard: true, Group: replicas.Status{HostID: id}})
-		s.hosts = append(s.hosts, surveyedHost{id: id, address: id + ":1", isFrontend: true, keyUse: encryption.Seals,
+		s.hosts = append(s.hosts, surveyedHost{id: id, address: id + ":1", isFrontend: true, keyIsCopied: true,
 			asked: now.Add(time.Hour), answered: now.Add(time.Hour), // the operator's clock is wrong
 			Setup: hostsetup.Setup{Now: now, Scraped: now.Add(-scrapeAgeMax), OpenFilesMax: openFilesMin,
 				MeanSync: meanSyncMax, Frontend: hostsetup.Frontend{Endpoint: "https://a", NeedsKey: true, HasKeyring: true}}})
@@ -110,7 +110,11 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"access", notSeen, "no answer", func(s *survey) { s.rootPrograms.err = os.ErrClosed }},
 		{"root-key", toDo, ": c", func(s *survey) { s.hosts[2].RootKeyFile = true }},
 		{"root-key", toDo, "", func(s *survey) { s.rootKeyHere = true }},
-		{"keyring", toDo, "another key", func(s *survey) { s.hosts[2].keyUse = encryption.Opens }},
+		{"keyring", toDo, "another key", func(s *survey) { s.hosts[2].keyIsCopied = false }},
+		{"keyring", toDo, "a new backup", func(s *survey) { s.keyringCopy.decryptsCatalog = false }},
+		{"keyring", toDo, "latest backup", func(s *survey) { s.keyringCopy.latestBackup = keysMissing }},
+		{"keyring", notSeen, "not recorded", func(s *survey) { s.keyringCopy.latestBackup = keysNotRecorded }},
+		{"keyring", notSeen, "--timeout", func(s *survey) { s.keyringCopy.err = context.DeadlineExceeded }},
 		{"keyring", toDo, "not encrypted", func(s *survey) { s.hosts[2].HasKeyring = false }},
 		{"keyring", notSeen, "elsewhere", func(s *survey) { s.flags.KeyringCopy = "" }},
 		{"keyring", notSeen, "no answer", func(s *survey) { s.hosts[2].keyErr = os.ErrClosed }},

@@ -11,7 +11,6 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/hostsetup"
-	"chasqui/frontend/encryption"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
@@ -30,7 +29,7 @@ var checklist = []struct {
 	{"tls", (*survey).checkTLS, []health.Code{health.CertificateEnded, health.CertificateEnds, health.CertificateRefused}},
 	{"access", (*survey).checkAccess, nil},
 	{"root-key", (*survey).checkRootKey, nil},
-	{"keyring", (*survey).checkKeyring, []health.Code{health.MessagesLocked}},
+	{"keyring", (*survey).checkKeyring, []health.Code{health.KeyringFileLost, health.MessagesLocked}},
 	{"backups", (*survey).checkBackups, []health.Code{health.BackupFails, health.BackupLost, health.BackupSameDisk}},
 	{"disks", (*survey).checkDisks,
 		[]health.Code{health.DiskFull, health.DiskLow, health.SyncSlow, health.ReadsFail, health.SnapshotFails,
@@ -207,27 +206,6 @@ func (s *survey) checkRootKey() Check {
 		return todo(text, remedy).about([]string{s.flags.Data})
 	}
 	return check
-}
-
-func (s *survey) checkKeyring() Check {
-	const remedy = "Make a copy with chasqui keyring export, keep it on another machine, and test it with " +
-		"--keyring-copy and --passphrase."
-	otherwise := good("the copy has the current key; keep it away from the cluster's machines")
-	if s.copyHere {
-		return todo("the copy is in the data folder, and would be lost with it", remedy)
-	} else if s.flags.KeyringCopy == "" {
-		otherwise = unseen("without a copy elsewhere, the loss of the machines makes all backups unreadable", remedy)
-	}
-	return worst(s.frontends(), otherwise, func(h *surveyedHost) Check {
-		switch {
-		case h.err == nil && !h.HasKeyring:
-			return todo("messages are not encrypted", "Give all frontends the same --keyring (chasqui keyring --help).")
-		case h.keyErr != nil:
-			return unanswered(h.keyErr)
-		}
-		return todoIf(s.flags.KeyringCopy != "" && h.keyUse != encryption.Seals,
-			"frontends encrypt with another key than the copy's", remedy)
-	})
 }
 
 func (s *survey) checkDisks() Check {

@@ -40,6 +40,8 @@ type survey struct {
 	// rootKeyHere and copyHere say whether the cluster's data folder on this machine has the first access key, and the
 	// file of --keyring-copy.
 	rootKeyHere, copyHere bool
+	// keyringCopy is empty without --keyring-copy.
+	keyringCopy testedCopy
 	// rootPrograms are the programs that use a root key, and unguarded the queues without a dead-letter queue.
 	rootPrograms, unguarded listing
 	// backups is the inspection of --backups, or nil without the flag.
@@ -59,9 +61,9 @@ type surveyedHost struct {
 	hostsetup.Setup
 	err             error
 	asked, answered time.Time
-	// keyUse is what a frontend does with the first key of --keyring-copy, unless keyErr is set.
-	keyUse encryption.KeyUse
-	keyErr error
+	// keyIsCopied says that --keyring-copy has the key with which a frontend encrypts, unless keyErr is set.
+	keyIsCopied bool
+	keyErr      error
 }
 
 // survey asks the cluster. An error of a single question becomes a part of the result.
@@ -97,6 +99,9 @@ func (c *CheckCommand) survey(g *cli.Global) (*survey, error) {
 	ask(func(ctx context.Context) {
 		admin.Host.Tasks.Each("ask-host", len(s.hosts), func(i int) { s.hosts[i].ask(ctx, admin, keyring) })
 	})
+	if keyring != nil {
+		ask(func(ctx context.Context) { s.keyringCopy = s.testCopy(ctx, admin.Client, keyring) })
+	}
 	ask(func(ctx context.Context) { s.rootPrograms = s.askPrograms(ctx, admin) })
 	ask(func(ctx context.Context) {
 		s.unguarded = unguardedQueues(func(use func(*catalog.Queue)) error {
@@ -168,7 +173,7 @@ const clockSamples = 3
 
 func (h *surveyedHost) ask(ctx context.Context, admin *access.Admin, keyring *encryption.Keyring) {
 	if keyring != nil && h.isFrontend {
-		h.keyUse, h.keyErr = keyring.FetchKeyUse(ctx, admin.RPC, h.address)
+		h.keyIsCopied, h.keyErr = keyring.HasFirstKeyOf(ctx, admin.RPC, h.address)
 	}
 	for i := range clockSamples {
 		asked := admin.Host.Clock.Now()

@@ -233,4 +233,6 @@ const (
 	BackupReports = 12
 	// AuthorizedRoles lets trust policies test sts:RoleAuthorizedByIdp. Earlier frontends would ignore such a Deny.
 	AuthorizedRoles = 12
+	// BackupFingerprints makes the catalog record which keys of the keyring its latest backups need.
+	BackupFingerprints = 12
 )
