@@ -145,7 +145,7 @@ func (d *devSystem) startRoles(ctx context.Context) error {
 	frontend := FrontendCommand{
 		ID: "frontend-1", Listen: []string{c.Listen}, Metadata: addresses, RequestTimeout: 5 * time.Second,
 		apiFlags: c.apiFlags, proxyFlags: c.proxyFlags, Endpoint: c.endpoint(c.Listen, c.Certificate != ""), exam: c.Exam,
-		complete: &d.complete,
+		complete: &d.complete, Keyring: filepath.Join(c.Data, keyringFile),
 	}
 	if c.Certificate != "" {
 		frontend.Listen = []string{localcluster.Socket(c.Data, "frontend-1")}

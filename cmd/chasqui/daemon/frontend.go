@@ -126,6 +126,8 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		p.atStop(known.Close)
 		limits = rates.New(p.host.Clock, known)
 		encryption.Serve(p.server, p.host.Random, keyring)
+		encryption.ServeNeeded(p.server, client, keyring)
+		p.atStop(accounts.WatchKeyring(g, p.host, p.server, client, keyring, c.Keyring))
 	}
 	encryption.ServeBackups(p.server, keyring, known.WrongKeyring)
 	if err := cfg.Validate(); err != nil {

@@ -42,6 +42,7 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 		ID: m.plan.ID, Zone: m.Zone, Listen: append(listen, localcluster.Socket(m.Data, frontendHost)),
 		Advertise: cli.Address(m.balancersReach()), Metadata: m.metadataHosts(), RequestTimeout: 5 * time.Second,
 		Endpoint: m.endpoint(), apiFlags: m.apiFlags, proxyFlags: m.proxyFlags,
+		Keyring: filepath.Join(m.Data, keyringFile),
 	}
 	keyring.Share(p.server)
 	role := p.as(frontendHost)
