@@ -64,6 +64,7 @@ var drills = map[string]func(*drill){
 	"certificate-ends":      certificateEnds,
 	"messages-locked":       keyringWrong,
 	"messages-locked keys":  keysLost,
+	"keyring-file-lost":     keyringDeleted,
 	"replica-missing lost":  diskLost,
 	"restore-unfinished":    restoreUnfinished,
 	"backup-fails":          backupFails,
