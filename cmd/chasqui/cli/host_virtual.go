@@ -37,6 +37,8 @@ func openHost(g *Global, name, data string) (node.Host, error) {
 	}
 	if below, ok := strings.CutPrefix(path.Clean(data), simulatedData+"/"); ok {
 		host.Disk = folder{host.Disk, below}
+	} else if strings.HasPrefix(path.Clean(data)+"/", simulatedMount+"/") {
+		host.Disk = folder{host.Disk, strings.TrimPrefix(path.Clean(data), "/")}
 	}
 	return host, nil
 }
@@ -52,6 +54,10 @@ func OpenFolder(g *Global, data string) (node.Disk, error) {
 
 // simulatedData is the data folder of all processes. It is the whole disk.
 const simulatedData = "/data"
+
+// simulatedMount is where the simulator mounts a disk that several machines share. It recognizes the names of that
+// disk by their first part.
+const simulatedMount = "/mnt"
 
 // ReadFolder is OpenFolder, but a relative name is one below simulatedData.
 func ReadFolder(g *Global, data string) (node.Disk, error) {
