@@ -50,6 +50,8 @@
 //
 // "Group: layouts" marks bugs about zones, the tiebreaker, the growth of one machine, and which copies count.
 //
+// "Group: schedule" marks bugs in the turns and the rotation of scheduled backups.
+//
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions.
 //

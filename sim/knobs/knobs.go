@@ -22,6 +22,9 @@ const (
 	ReleasedKeep     Knob = "KNOB_RELEASED_KEEP"     // how long a slot keeps its copy of a partition that has left
 	EmptyCheckTime   Knob = "KNOB_EMPTY_CHECK_TIME"  // how long a frontend looks whether a source is empty
 	PassphraseRounds Knob = "KNOB_PASSPHRASE_ROUNDS" // the work that makes a key of a passphrase
+	BackupLease      Knob = "KNOB_BACKUP_LEASE"      // after how long without a renewal a machine takes over the turn
+	BackupRenewal    Knob = "KNOB_BACKUP_RENEWAL"    // how often the holder of the turn renews it
+	BackupWatch      Knob = "KNOB_BACKUP_WATCH"      // how often a machine inspects the backup destination
 )
 
 // Set returns the entry of an environment that turns the knob.

@@ -118,6 +118,11 @@ var ruleWords = map[string]string{
 		"cannot have caused.",
 	"backed-up-once": "After a restoration each message must be there once that was acknowledged before the " +
 		"backup began and not deleted before it ended, and none that was deleted before.",
+	"backup-remains": "Once scheduled backups have left a restorable backup in their destination, that backup or a " +
+		"newer one must be restorable at every moment.",
+	"backups-resume": "When the faults are over, the destination must get a new scheduled backup, and keep no more " +
+		"backups than it should.",
+	"backup-restorable": "The check of a restore must accept the newest scheduled backup.",
 	"canary": "Nothing that a producer puts into a message may be readable behind a frontend " +
 		"that seals messages, and a tiebreaker must not get the keyring.",
 	"schedule-once": "A schedule must send one message for each time, and go on whatever happens to hosts.",

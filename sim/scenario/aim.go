@@ -38,6 +38,9 @@ const (
 	Change      Operation = "change"  // a queue is configured, purged, deleted or rewound
 	Command     Operation = "command" // an operator types a change; the leader of the catalog
 	Upgrade     Operation = "upgrade" // the level rises
+
+	BackupWrite Operation = "backup-write" // the machine that creates a file of a scheduled backup
+	Rotation    Operation = "rotation"     // the machine that marks such a backup as good, or deletes a file
 )
 
 // The parts that hosts have in an operation. Only Fault.On of an aimed fault can name them.
@@ -64,6 +67,8 @@ var operationRows = []struct {
 	{name: Command, features: []string{"errands", "restored-queues", "apply-command", "move-command"},
 		faults: []FaultKind{SlotsAdded, MetadataReplaced}},
 	{name: Upgrade, features: []string{"next-version"}},
+	{name: BackupWrite, features: []string{scheduledBackupsName}},
+	{name: Rotation, features: []string{scheduledBackupsName}},
 }
 
 // Operations returns all operations at which a fault can aim.

@@ -143,6 +143,11 @@ const (
 
 	NoNewConnections FaultKind = "no-new-connections"
 	MetadataReplaced FaultKind = "metadata-replaced"
+
+	DestinationHung    FaultKind = "destination-hung"
+	DestinationFull    FaultKind = "destination-full"
+	DestinationEmptied FaultKind = "destination-emptied"
+
 	// Failpoint is counted like a fault: a program stopped or slept at a marked place of its code. Scenario.Failpoints has
 	// them.
 	Failpoint FaultKind = "failpoint"

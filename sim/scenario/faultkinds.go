@@ -317,4 +317,18 @@ var faultRows = []faultRow{
 			"To each of them the other one looks dead, so the second one takes the address that clients use.",
 			"The balancers see each other again."},
 		draw: func(*drawer, *Fault) {}},
+
+	{kind: DestinationHung, term: "backup destination fault", traits: lasts | everywhere,
+		about: "the destination of scheduled backups hangs; with an Arg, it is so many times slower instead",
+		story: FaultStory{"The backup destination hangs, or is slow.", "The machines wait for it, and must still serve.",
+			"The backup destination responds again."}},
+
+	{kind: DestinationFull, term: "backup destination fault", traits: lasts | everywhere,
+		about: "the destination of scheduled backups has only Arg bytes left",
+		story: FaultStory{"The backup destination is full.", "New backups fail, so the old backups must stay.",
+			"The backup destination has free space again."}},
+
+	{kind: DestinationEmptied, term: "backup destination fault", traits: everywhere,
+		about: "all scheduled backups are deleted",
+		story: FaultStory{"The backup destination is emptied.", "The machines must notice that, and make a new backup.", ""}},
 }

@@ -169,6 +169,8 @@ var features = []feature{
 		fits:  func(s *Scenario) bool { return s.Topology.MaxMemory > 0 && s.Topology.Consoles > 0 }}),
 	sickBacklog(),
 
+	scheduledBackups(),
+
 	// Workloads of one file. The manual's example has no chance, so only a scenario that names it runs it.
 	namedWorkload(feature{name: "queue-list", about: "a client lists the queues"}),
 }

@@ -49,8 +49,8 @@ func readNamed(text string) (all []NamedScenario) {
 
 // withoutSteadyWork are scenarios whose clients do only what is said here.
 var withoutSteadyWork = []string{
-	"asynchronous-loss", "event-for-three-queues", "host-dies", "long-polls", "playground", "slow-disk",
-	"two-backends-away",
+	"asynchronous-loss", "event-for-three-queues", "host-dies", "long-polls", "playground", "scheduled-backups",
+	"slow-disk", "two-backends-away",
 }
 
 // manyRuns lets most messages of a long queue wait on the disks.
@@ -169,6 +169,13 @@ var besidesFaults = map[string]Scenario{
 	},
 	"rotten-and-away": {Topology: Topology{Slots: 3}, Workload: reminders()},
 	"rotten-backlog":  {Topology: manyRuns, Workload: backlogs()},
+	"scheduled-backups": {
+		BackupSchedule: &BackupSchedule{Every: 2 * time.Second, Keep: 1},
+		Topology:       Topology{Together: true, Slots: 1, Consoles: 1},
+		Workload:       fewMessages(),
+		Faults: []Fault{{At: 7 * time.Second, Kind: Pause, For: holderPauseMax, On: []string{Actor},
+			Aim: &Aim{During: Rotation, Times: 1}}},
+	},
 	"schedules": {
 		Topology: Topology{SnapshotEntries: 100},
 		Workload: workload.Plan{Scheduled: []workload.Scheduled{

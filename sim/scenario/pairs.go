@@ -92,7 +92,21 @@ var apart = []struct {
 // ofBackups are features that only runs with backups have.
 var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}
 
+// needsServe reports whether a feature or a kind of fault belongs to scheduled backups, which only serve makes.
+func needsServe(name string) bool {
+	return name == scheduledBackupsName || slices.Contains(destinationFaults, FaultKind(name))
+}
+
 func whyApart(a, b string) string {
+	if needsServe(b) && !needsServe(a) {
+		return whyApart(b, a)
+	}
+	if needsServe(a) && b == "release" {
+		return "the simulated machine of a release mounts no shared disk"
+	}
+	if needsServe(a) {
+		return whyApart("serve", b)
+	}
 	if slices.Contains(ofBackups, a) {
 		return whyApart("backups", b)
 	}

@@ -58,6 +58,8 @@ type Scenario struct {
 	// BackupEvery is the time between two backups that an operator makes while there are faults; 0 is none. The last one
 	// is restored in the end.
 	BackupEvery time.Duration `json:"backup_every,omitempty"`
+	// BackupSchedule, if not nil, lets the machines make backups by themselves.
+	BackupSchedule *BackupSchedule `json:"backup_schedule,omitempty"`
 	// Mishaps are what happens to the backups, their restoration, the keyring and ports, such as MishapDamage.
 	Mishaps []string `json:"mishaps,omitempty"`
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
@@ -192,7 +194,7 @@ func (s *Scenario) validateFields() error {
 	if slices.Contains(s.Kinds(), Growth) && !s.canGrow() {
 		return errors.New("scenario: the fault growth needs one machine, and a topology.spare_metadata of 2")
 	}
-	if err := s.validateFeatures(); err != nil {
+	if err := errors.Join(s.validateFeatures(), s.validateDestinationFaults()); err != nil {
 		return err
 	}
 	if s.FaultyPhase <= 0 || s.FaultyPhase > PhaseMax || s.Recovery <= 0 || s.Recovery > PhaseMax {

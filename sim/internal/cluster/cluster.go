@@ -2,7 +2,7 @@
 // knows no fault and no workload: they use it, and listen through [Hooks].
 //
 // Reading order: cluster.go, member.go (one host), supervisor.go (starts and exits), logs.go, console.go (commands),
-// mistakes.go, machines.go (chasqui serve), versions.go, files.go.
+// mistakes.go, machines.go (chasqui serve), versions.go, files.go, destination.go (scheduled backups).
 package cluster
 
 import (
@@ -40,6 +40,8 @@ type Cluster struct {
 	Random   *rand.Rand       // decides what crashes and faults do to disks
 	// Application is the host of the servers outside: the endpoints of pushes, and the sources.
 	Application world.Native
+	// Destination has the scheduled backups. It is nil without a scenario.BackupSchedule.
+	Destination *disk.Shared
 	// OperatorBusy is true while an operator adds or removes hosts or slots.
 	OperatorBusy bool
 	// AppliedLines counts the log lines about applied entries, which hosts write only for the checkers.
@@ -47,10 +49,11 @@ type Cluster struct {
 	// SearchStops has, by FIFO queue, the times at which a search for free groups has stopped for its own size.
 	SearchStops map[string][]time.Duration
 
-	log          func(at time.Duration, host string, p []byte)
-	token        string // with which the founders start
-	workbenches  int
-	disturbances []disturbance
+	log           func(at time.Duration, host string, p []byte)
+	token         string // with which the founders start
+	workbenches   int
+	disturbances  []disturbance
+	scheduleEnded bool // machines start without scheduled backups
 }
 
 // Hooks let faults, workloads and checkers take part in what hosts do, so that the cluster needs to know none of them.
@@ -65,6 +68,10 @@ type Hooks struct {
 	Logged []func(m *Member, fields map[string]string)
 	// Typed are told when an operator begins a command that changes something.
 	Typed []func()
+	// BackupChanged are told of each change that a machine makes in the Destination, and DestinationEmptied of a fault
+	// that deletes all of it.
+	BackupChanged      []func(BackupChange)
+	DestinationEmptied []func()
 	// Hide, if not nil, gets each log line first, and reports whether the rules must not see it.
 	Hide func(m *Member, fields map[string]string) bool
 	// Repairs is told of a host that refuses its data, and reports whether a repair follows. Otherwise the host gets an
@@ -127,6 +134,9 @@ func (c *Cluster) Build() {
 			m.Disk = disk.New(c.World.Stream("disk/"+plan.Name), disk.DefaultConfig())
 			c.prepareDisk(m)
 			m.Files, spec.Disk = m.Disk, m.Disk
+			if s.BackupSchedule != nil {
+				spec.Disk = c.mountDestination(m)
+			}
 		} else if files := c.Files.otherFiles(plan); len(files) > 0 || plan.Role == scenario.RoleBalancer &&
 			s.Topology.VIPs > 0 ||
 			plan.Role == scenario.RoleConsole && (s.BackupEvery > 0 || s.Loses(scenario.LossBacklog) || s.Topology.Together) {

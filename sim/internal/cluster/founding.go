@@ -63,7 +63,7 @@ func (c *Cluster) serveLine(m *Member) []string {
 	if m.Rejoin && (!m.Invited || m.Spec.Spare && m.NextIsOther && c.Versions.Release.Level > 0) {
 		args = append(args, "--rejoin")
 	}
-	return slices.Concat(args, catalogArgs(t), replicaArgs(t))
+	return slices.Concat(args, catalogArgs(t), replicaArgs(t), c.scheduleArgs())
 }
 
 // firstMachines returns the names of the machines that found a cell, or of a single machine and its newcomers.

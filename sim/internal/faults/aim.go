@@ -41,6 +41,7 @@ func (in *Injector) takeAim() {
 	if hooks := &in.cluster.Hooks; len(a.waiting) > 0 {
 		in.Result.Aimed = map[scenario.Operation]int{}
 		hooks.Applied, hooks.Logged = append(hooks.Applied, a.readEntry), append(hooks.Logged, a.readLine)
+		hooks.BackupChanged = append(hooks.BackupChanged, a.readBackupChange)
 		hooks.Typed = append(hooks.Typed, func() { a.step(scenario.Command, a.leader(witness.CatalogGroup), "") })
 	}
 }
@@ -106,6 +107,15 @@ func (a *aimer) readLine(m *cluster.Member, fields map[string]string) {
 		a.step(operation, a.leader(fields["group"]), m.Spec.Name)
 	default:
 		a.step(operation, m.Spec.Name, "")
+	}
+}
+
+func (a *aimer) readBackupChange(change cluster.BackupChange) {
+	switch {
+	case change.Removed, change.Created && change.File == cluster.GoodMark:
+		a.step(scenario.Rotation, change.By.Spec.Name, "")
+	case change.Created:
+		a.step(scenario.BackupWrite, change.By.Spec.Name, "")
 	}
 }
 

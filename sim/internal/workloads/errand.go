@@ -267,10 +267,11 @@ func (e *Errand) role() {
 // about messages judge it. Earlier backups need the old key.
 func (e *Errand) keyring() {
 	const file = "/data/" + cluster.KeyringName
+	hasBackups := e.Scenario.BackupEvery > 0 || e.Scenario.BackupSchedule != nil
 	e.copyKeyring()
 	if e.try("keyring", "add", file) && e.handOutKeyring() &&
 		e.try("keyring", "rotate", file, e.control()) && e.handOutKeyring() &&
-		e.Scenario.BackupEvery == 0 && e.try("keyring", "forget", file, e.control()) {
+		!hasBackups && e.try("keyring", "forget", file, e.control()) {
 		e.handOutKeyring()
 	}
 }

@@ -38,6 +38,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 		&identity.Thief{Base: b.Own()},
 
 		// Each finale leaves the cluster to the next.
+		&backup.Schedule{Base: b.Own()},
 		&Calm{Base: b.Own()},
 		live,
 		&checkers.Tiebreaker{Base: b.Own()},

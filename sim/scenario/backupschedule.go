@@ -1,0 +1,107 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// BackupSchedule has the flags with which all machines of "chasqui serve" make backups into one shared destination.
+type BackupSchedule struct {
+	Every time.Duration `json:"every"`
+	Keep  int           `json:"keep"`
+}
+
+const (
+	// BackupLease replaces the product's lease for a turn at backups, so that ordinary pauses outlast it.
+	BackupLease = 2 * time.Second
+	// longPeriod is longer than a run. A second backup is then due only if the destination has lost the first one.
+	longPeriod = 24 * time.Hour
+	// shortPeriodMax is the longest period of which a run sees several.
+	shortPeriodMax = 10 * time.Second
+	// The holder of a turn is paused until another machine has taken over the lease, and has made a backup.
+	holderPauseMin, holderPauseMax = 3 * BackupLease, 5 * BackupLease
+)
+
+// Repeats reports whether a run lasts for several periods.
+func (b *BackupSchedule) Repeats() bool { return b.Every <= shortPeriodMax }
+
+const scheduledBackupsName = "scheduled-backups"
+
+// destinationFaults are the kinds of faults that only a scenario with a BackupSchedule can have.
+var destinationFaults = []FaultKind{DestinationHung, DestinationFull, DestinationEmptied}
+
+func scheduledBackups() feature {
+	return feature{
+		name:   scheduledBackupsName,
+		about:  "the machines take turns at backups into one destination, and delete old backups",
+		stream: "backup-turns", chance: 0.4, draw: (*drawer).backupSchedule, newOnly: true,
+		needs: "topology.together, and no release: the simulated machine of a release mounts no shared disk",
+		fits:  func(s *Scenario) bool { return s.Topology.Together && !s.hasRelease() },
+		has:   func(s *Scenario) bool { return s.BackupSchedule != nil },
+		validate: func(s *Scenario) error {
+			if b := s.BackupSchedule; b.Every < time.Second || b.Keep < 1 {
+				return fmt.Errorf("scenario: backup_schedule keeps %d backups of every %v: at least 1 and 1s", b.Keep, b.Every)
+			}
+			return nil
+		},
+		remove: func(s *Scenario) {
+			s.BackupSchedule = nil
+			s.editFaults(func(f *Fault) bool { return !f.needsBackupSchedule() })
+		},
+	}
+}
+
+func (f *Fault) needsBackupSchedule() bool {
+	isAimed := f.Aim != nil && (f.Aim.During == BackupWrite || f.Aim.During == Rotation)
+	return isAimed || slices.Contains(destinationFaults, f.Kind)
+}
+
+func (s *Scenario) validateDestinationFaults() error {
+	if s.BackupSchedule == nil && slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.needsBackupSchedule() }) {
+		return errors.New("scenario: a fault of the backup destination, or one that aims at it, needs backup_schedule")
+	}
+	return nil
+}
+
+// backupSchedule draws the flags, the faults of the destination, and a long pause of the machine that has the turn.
+func (d *drawer) backupSchedule() {
+	d.BackupSchedule = &BackupSchedule{
+		Every: oneOf(d, []time.Duration{2 * time.Second, 3 * time.Second, 4 * time.Second, longPeriod}),
+		Keep:  oneOf(d, []int{1, 1, 2, 3}),
+	}
+	if len(d.Faults) == 0 { // a seed without faults stays so
+		return
+	}
+	from := d.anyFaultFrom()
+	for _, kind := range destinationFaults {
+		isWanted := kind == DestinationEmptied && !d.BackupSchedule.Repeats()
+		if d.random.IntN(5) >= 2 && !isWanted {
+			continue
+		}
+		f := Fault{Kind: kind, At: d.moment(from, d.FaultyPhase)}
+		if kind.is(lasts) {
+			f.For = d.lasting()
+		}
+		switch kind {
+		case DestinationHung:
+			f.Arg = oneOf(d, []int64{0, 0, 100, 1000})
+		case DestinationFull:
+			f.Arg = oneOf(d, []int64{0, 500, 5000})
+		}
+		d.Faults = append(d.Faults, f)
+	}
+	if d.random.IntN(3) > 0 {
+		d.Faults = append(d.Faults, Fault{Kind: Pause, On: []string{Actor}, At: d.moment(from, from+time.Second),
+			For: d.moment(holderPauseMin, holderPauseMax),
+			Aim: &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 1}})
+	}
+	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
+}
+
+// HasEnding reports whether the run continues after its checks with a finale that loads, breaks or replaces the cluster.
+func (s *Scenario) HasEnding() bool {
+	return s.Liveness != nil || s.Relapse != nil || s.Shortage != nil || s.hasBackups() || s.Sleeps > 0 ||
+		len(s.Losses) > 0 || len(s.Mishaps) > 0 || s.Restarts != ""
+}
