@@ -22,6 +22,8 @@ const (
 	shortPeriodMax = 10 * time.Second
 	// The holder of a turn is paused until another machine has taken over the lease, and has made a backup.
 	holderPauseMin, holderPauseMax = 3 * BackupLease, 5 * BackupLease
+	// holderDelayMax is about the time from the mark of a backup to the deletion of the oldest backup.
+	holderDelayMax = 8 * time.Millisecond
 )
 
 // Repeats reports whether a run lasts for several periods.
@@ -93,9 +95,10 @@ func (d *drawer) backupSchedule() {
 		d.Faults = append(d.Faults, f)
 	}
 	if d.random.IntN(3) > 0 {
+		aim := &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 1,
+			After: d.between(0, holderDelayMax).Round(100 * time.Microsecond)}
 		d.Faults = append(d.Faults, Fault{Kind: Pause, On: []string{Actor}, At: d.moment(from, from+time.Second),
-			For: d.moment(holderPauseMin, holderPauseMax),
-			Aim: &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 1}})
+			For: d.moment(holderPauseMin, holderPauseMax), Aim: aim})
 	}
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 }

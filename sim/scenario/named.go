@@ -174,7 +174,7 @@ var besidesFaults = map[string]Scenario{
 		Topology:       Topology{Together: true, Slots: 1, Consoles: 1},
 		Workload:       fewMessages(),
 		Faults: []Fault{{At: 7 * time.Second, Kind: Pause, For: holderPauseMax, On: []string{Actor},
-			Aim: &Aim{During: Rotation, Times: 1}}},
+			Aim: &Aim{During: Rotation, After: holderDelayMax / 2, Times: 1}}},
 	},
 	"schedules": {
 		Topology: Topology{SnapshotEntries: 100},
