@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"chasqui/sim/world"
 )
 
 // BackupSchedule has the flags with which all machines of "chasqui serve" make backups into one shared destination.
@@ -22,6 +24,10 @@ const (
 	shortPeriodMax = 10 * time.Second
 	// The holder of a turn is paused until another machine has taken over the lease, and has made a backup.
 	holderPauseMin, holderPauseMax = 3 * BackupLease, 5 * BackupLease
+	// firstBackupBy is when machines without faults have formed their cluster, and have made a backup.
+	firstBackupBy = 6 * time.Second
+	// schedulePhase is the faulty phase of a small seed. It covers the pause of a holder, and a few periods after it.
+	schedulePhase = 26 * time.Second
 	// holderDelayMax is about the time from the mark of a backup to the deletion of the oldest backup.
 	holderDelayMax = 8 * time.Millisecond
 )
@@ -67,24 +73,27 @@ func (s *Scenario) validateDestinationFaults() error {
 	return nil
 }
 
-// backupSchedule draws the flags, the faults of the destination, and a long pause of the machine that has the turn.
 func (d *drawer) backupSchedule() {
 	d.BackupSchedule = &BackupSchedule{
 		Every: oneOf(d, []time.Duration{2 * time.Second, 3 * time.Second, 4 * time.Second, longPeriod}),
-		Keep:  oneOf(d, []int{1, 1, 2, 3}),
+		Keep:  oneOf(d, []int{1, 1, 1, 2, 3}),
 	}
-	if len(d.Faults) == 0 { // a seed without faults stays so
-		return
+	if len(d.Faults) > 0 { // a seed without faults stays so
+		d.scheduleFaults()
 	}
-	from := d.anyFaultFrom()
+}
+
+// scheduleFaults adds faults of the destination, and a long pause of the machine that has the turn.
+func (d *drawer) scheduleFaults() {
+	from := max(d.anyFaultFrom(), firstBackupBy)
 	for _, kind := range destinationFaults {
-		isWanted := kind == DestinationEmptied && !d.BackupSchedule.Repeats()
-		if d.random.IntN(5) >= 2 && !isWanted {
+		isNeeded := kind == DestinationEmptied && !d.BackupSchedule.Repeats()
+		if d.random.IntN(2) == 0 && !isNeeded {
 			continue
 		}
 		f := Fault{Kind: kind, At: d.moment(from, d.FaultyPhase)}
 		if kind.is(lasts) {
-			f.For = d.lasting()
+			f.For = d.moment(BackupLease, 3*BackupLease)
 		}
 		switch kind {
 		case DestinationHung:
@@ -94,13 +103,33 @@ func (d *drawer) backupSchedule() {
 		}
 		d.Faults = append(d.Faults, f)
 	}
-	if d.random.IntN(3) > 0 {
+	if d.random.IntN(4) > 0 {
 		aim := &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 1,
 			After: d.between(0, holderDelayMax).Round(100 * time.Microsecond)}
 		d.Faults = append(d.Faults, Fault{Kind: Pause, On: []string{Actor}, At: d.moment(from, from+time.Second),
 			For: d.moment(holderPauseMin, holderPauseMax), Aim: aim})
 	}
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
+}
+
+// aimAtSchedule replaces the dense faults of a small seed, under which hardly any backup succeeds, with faults that aim
+// at the backups. It changes nothing, and returns false, if another feature needs the drawn faults.
+func (s *Scenario) aimAtSchedule() bool {
+	calm := *s
+	calm.take(func(s *Scenario) { s.Faults, s.Failpoints, s.Haste, s.FaultyPhase = nil, nil, false, schedulePhase })
+	if !slices.Equal(calm.Features(), s.Features()) || s.Versions != "" {
+		return false
+	}
+	*s = calm
+	d := &drawer{Scenario: s, size: small, random: world.Stream(s.Seed, "small-schedule")}
+	for from := firstBackupBy + holderPauseMax; from < s.FaultyPhase-aimedMax; from += aimEvery {
+		d.aim(oneOf(d, []Operation{BackupWrite, Rotation}), from)
+	}
+	step := d.between(-2*BackupLease, 2*BackupLease)
+	s.Faults = append(s.Faults, Fault{Kind: WallJump, At: d.moment(firstBackupBy, s.FaultyPhase),
+		On: []string{d.pick(RoleBackend)}, Arg: step.Milliseconds()})
+	d.scheduleFaults()
+	return true
 }
 
 // HasEnding reports whether the run continues after its checks with a finale that loads, breaks or replaces the cluster.

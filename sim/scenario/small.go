@@ -72,6 +72,9 @@ func drawSmall(seed uint64) *Scenario {
 		}
 		workload.DrawRates(&s.Workload, random, smallRate)
 		s.Recovery = s.recoveryBound()
+		if s.BackupSchedule != nil && s.aimAtSchedule() {
+			return s
+		}
 		return s.sharpen(small)
 	}
 }

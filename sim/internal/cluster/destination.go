@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,11 +66,16 @@ func (c *Cluster) EmptyDestination() {
 	}
 }
 
-// EndBackupSchedule restarts the machines without their schedule.
-func (c *Cluster) EndBackupSchedule() {
+// EndBackupSchedule restarts the machines without their schedule. The impaired machines are killed, because a process
+// whose disk hangs cannot stop in order.
+func (c *Cluster) EndBackupSchedule(impaired []*Member) {
 	c.Tell(nil, "operator", "the machines restart without scheduled backups")
 	c.scheduleEnded = true
 	for _, m := range c.OfRole(scenario.RoleServe) {
+		if slices.Contains(impaired, m) {
+			m.Host.Crash(world.CrashKill)
+			continue
+		}
 		m.StopRequested, m.StopRequestedAt = m.Host.Stop(), c.World.Now() // it is started again, as after every end
 	}
 }

@@ -163,7 +163,11 @@ func (w *Schedule) Finale() error {
 	if w.Scenario.BackupSchedule == nil || !w.Scenario.HasEnding() || !w.Clients.Drained() {
 		return nil
 	}
-	w.Cluster.EndBackupSchedule()
+	var impaired []*cluster.Member
+	for _, fault := range w.Faults.Active {
+		impaired = append(impaired, fault.Hosts...)
+	}
+	w.Cluster.EndBackupSchedule(impaired)
 	haveStopped := func() bool {
 		return !slices.ContainsFunc(w.Cluster.Servers(), func(m *cluster.Member) bool {
 			return m.StopRequested && m.Host.Running()
