@@ -104,7 +104,7 @@ func (d *drawer) scheduleFaults() {
 		d.Faults = append(d.Faults, f)
 	}
 	if d.random.IntN(4) > 0 {
-		aim := &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 1,
+		aim := &Aim{During: oneOf(d, []Operation{BackupWrite, Rotation, Rotation}), Times: 2,
 			After: d.between(0, holderDelayMax).Round(100 * time.Microsecond)}
 		d.Faults = append(d.Faults, Fault{Kind: Pause, On: []string{Actor}, At: d.moment(from, from+time.Second),
 			For: d.moment(holderPauseMin, holderPauseMax), Aim: aim})
@@ -122,9 +122,8 @@ func (s *Scenario) aimAtSchedule() bool {
 	}
 	*s = calm
 	d := &drawer{Scenario: s, size: small, random: world.Stream(s.Seed, "small-schedule")}
-	for from := firstBackupBy + holderPauseMax; from < s.FaultyPhase-aimedMax; from += aimEvery {
-		d.aim(oneOf(d, []Operation{BackupWrite, Rotation}), from)
-	}
+	d.aim(BackupWrite, firstBackupBy+holderPauseMax)
+	d.aim(Rotation, firstBackupBy+holderPauseMax+aimEvery)
 	step := d.between(-2*BackupLease, 2*BackupLease)
 	s.Faults = append(s.Faults, Fault{Kind: WallJump, At: d.moment(firstBackupBy, s.FaultyPhase),
 		On: []string{d.pick(RoleBackend)}, Arg: step.Milliseconds()})
@@ -132,7 +131,7 @@ func (s *Scenario) aimAtSchedule() bool {
 	return true
 }
 
-// HasEnding reports whether the run continues after its checks with a finale that loads, breaks or replaces the cluster.
+// HasEnding reports whether a finale follows the checks that loads, breaks or replaces the cluster.
 func (s *Scenario) HasEnding() bool {
 	return s.Liveness != nil || s.Relapse != nil || s.Shortage != nil || s.hasBackups() || s.Sleeps > 0 ||
 		len(s.Losses) > 0 || len(s.Mishaps) > 0 || s.Restarts != ""
