@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/commands/hosts"
 )
 
 const keyringFileLost = "keyring-file-lost"
@@ -54,7 +56,7 @@ func TestEveryMachineWritesItsLostKeyringAgain(t *testing.T) {
 		}
 		d.appears()
 		d.follow("keyring save", "")
-		for i := range founders {
+		for i := range hosts.Founders {
 			require.Equal(d, original, d.read(fmt.Sprintf("127.0.0.%d/keyring", i+1)))
 		}
 		kept, err := filepath.Glob("127.0.0.3/*keyring-*")
