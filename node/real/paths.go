@@ -17,3 +17,9 @@ func PassesLink(directory, below string) bool {
 	_, err := os.Readlink(filepath.Join(directory, below))
 	return err == nil
 }
+
+// IsStream reports whether a path leads to a pipe or a device, whose content cannot be read twice.
+func IsStream(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.Mode().IsRegular()
+}

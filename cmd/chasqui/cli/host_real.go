@@ -89,10 +89,7 @@ func SameFileSystem(a, b string) bool { return real.SameFileSystem(a, b) }
 func PassesLink(directory, below string) bool { return real.PassesLink(directory, below) }
 
 // IsStream reports whether a path leads to a pipe or a device, whose content cannot be read twice.
-func IsStream(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && !info.Mode().IsRegular()
-}
+func IsStream(path string) bool { return real.IsStream(path) }
 
 // FollowLinks returns where a path leads, because a node.Disk follows no link out of its own folder. A
 // path that leads nowhere stays as it is.
