@@ -256,6 +256,28 @@ func TestANewMachineRejectsATokenForOtherRoles(t *testing.T) {
 	}
 }
 
+// The Helm chart and Compose files keep the token of a newcomer in its settings.
+func TestANewcomerWithoutItsKnownKeysJoinsAgainWithItsToken(t *testing.T) {
+	token := invitation("b", secure.FounderRoles, "a")
+	s := Settings{Hosts: []string{"a", "b", "c"}, Cluster: ":9350", Join: token.String()}
+	for _, known := range [][]secure.Pin{nil, token.Metadata} { // the second is left by an attempt that has failed
+		require.Equal(t, "member as b, redeems the token", describe(Decide(s, used("b", nil, known))))
+	}
+
+	removed := used("b", nil, token.Metadata)
+	removed.Known.Revoked = []string{removed.Fingerprint}
+	_, err := Decide(s, removed)
+	require.ErrorContains(t, err, "The token was not used")
+}
+
+func TestARepairedSingleMachineStillHasTheOnlyCopy(t *testing.T) {
+	repaired := used("a", metadataPins("a"), nil)
+	repaired.Rejoined = true
+	plan, err := Decide(Settings{Alone: true, Cluster: ":9350", Hostname: "a"}, repaired)
+	require.NoError(t, err)
+	require.Equal(t, Alone, plan.State)
+}
+
 func TestOnlyAMachineThatIsAloneChangesItsName(t *testing.T) {
 	s := Settings{Alone: true, Cluster: ":9350", Hostname: "renamed"}
 	plan, err := Decide(s, used("a", metadataPins("a"), nil))

@@ -14,6 +14,9 @@ import (
 	"chasqui/node/secure"
 )
 
+// knownFile has the keys that a host has learned from its cluster.
+const knownFile = identity.KeyName + identity.KnownSuffix
+
 // Directory is what a data directory says about its host. The zero value is an empty directory.
 type Directory struct {
 	// Owner is the host that has claimed the directory. It is zero if there is none, or if its file is damaged.
@@ -56,6 +59,9 @@ func Read(host node.Host) (Directory, error) {
 	switch {
 	case !errors.As(err, &unreadable):
 		return d, err
+	case len(d.Founders) == 1 && unreadable.Name == knownFile:
+		return d, fmt.Errorf("%w. If the file is damaged, copy %s from a machine that has joined this one. If there is "+
+			"none, delete it: this host writes it again", unreadable.Cause, knownFile)
 	case len(d.Founders) == 1:
 		return d, fmt.Errorf("%w. If the file is damaged, delete it: this host writes it again", unreadable.Cause)
 	}

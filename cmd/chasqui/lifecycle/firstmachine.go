@@ -53,10 +53,10 @@ func (in *inputs) stateOfFirstMachine(p *Plan) State {
 	switch {
 	case len(d.Founders) == 0 || !hasPeers && d.hasOnlyKeys():
 		return FoundingAlone
+	case !hasPeers: // also after "chasqui repair", whose directory counts as rejoined
+		return Alone
 	case d.HasJournal && (d.Grown || d.Rejoined):
 		return Member
-	case !hasPeers:
-		return Alone
 	case d.HasJournal:
 		return Growing
 	case in.Rejoin || d.Rejoined:
@@ -104,6 +104,8 @@ func (in *inputs) checkFirstMachine(p *Plan) error {
 	case in.token != nil && in.token.ID == "" && p.State.HasNoPeers():
 		return fmt.Errorf("--join: the token founds a new cluster, and %s has a cluster that began with --alone. To grow, "+
 			"start this machine without a token, and invite two others (chasqui host invite NAME --role all)", in.Data)
+	case in.dir.Grown && len(peers) == 0: // it would reject the other hosts, and wait for them forever
+		return fmt.Errorf("%s lacks the keys of the other machines: copy %s from one of them", in.Data, knownFile)
 	case invited && !slices.ContainsFunc(in.token.Metadata, isPeer):
 		return fmt.Errorf("--join: %s has another cluster than the token, which began with --alone. To join, move that "+
 			"directory away. The token was not used", in.Data)

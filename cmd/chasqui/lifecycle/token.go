@@ -72,7 +72,9 @@ func (in *inputs) checkUsedDirectory(p *Plan) error {
 	if !in.dir.HasJournal {
 		return nil
 	}
-	if name, single := in.singleMachine(); single {
+	// A host that has lost its file of known keys gets them again with its old token, which stays valid for its key.
+	lostKnownKeys := in.dir.Fingerprint != "" && !in.dir.HasSeen(in.dir.Fingerprint)
+	if name, single := in.singleMachine(); single && !lostKnownKeys {
 		return fmt.Errorf("--join: the token adds a new machine to the single machine %s, and %s already has data. "+
 			"The token was not used.\nIf the data is left from a growth that was abandoned, start on an empty data "+
 			"directory with the same token. If %s is a member of a cluster of several machines, start it without this "+
