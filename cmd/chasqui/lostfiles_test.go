@@ -92,3 +92,18 @@ func TestASingleMachineWritesItsLostFilesAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestASingleMachineWithAnEmptiedDirectoryStillTakesCommands(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.Setenv("CHASQUI_DATA", "alone")
+		d.start("alone", "serve --alone --data alone --listen 127.0.0.1:9324 --slots 1 --auth off"+smallJournal)
+		d.startClient()
+		d.fillKept(5)
+		d.eachFile("alone/*", os.RemoveAll)
+		time.Sleep(30 * time.Second)
+		require.Contains(d, d.said("status"), "keyring-file-lost")
+		d.run("keyring save")
+		d.restart("alone", "")
+		d.requireKept(5)
+	})
+}

@@ -137,7 +137,7 @@ func openReplicas(
 	p.atStop(p.replicas.Close)
 	p.setup.journal.Store(journal)
 	p.shows(journal.Metrics, p.replicas.Metrics)
-	return p.replicas, datadir.KeepFiles(p.folder, p.replicas)
+	return p.replicas, datadir.KeepFiles(p.folder, p.process.role, p.replicas)
 }
 
 // vitalsOf returns what reads the vitals of this process. replicas is nil if it has no data.

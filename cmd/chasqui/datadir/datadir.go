@@ -89,8 +89,13 @@ func OpenJournal(host node.Host, cfg wal.Config) (*wal.Journal, error) {
 }
 
 // KeepFiles makes a running host write the small files of its data directory again if they are lost.
-func KeepFiles(folder *identity.Folder, replicas *replication.Groups) error {
-	keeper, err := folder.NewKeeper(RejoinFile, identity.KeyName+identity.FoundersSuffix, "shards", "joined-late")
+func KeepFiles(folder *identity.Folder, role string, replicas *replication.Groups) error {
+	names := []string{RejoinFile, identity.KeyName + identity.FoundersSuffix, "shards", "joined-late"}
+	if role == localcluster.AllRoles {
+		// Without its description no command finds the machine, not even the one that saves a lost keyring.
+		names = append(names, localcluster.FileName, GrownFile)
+	}
+	keeper, err := folder.NewKeeper(names...)
 	if err != nil {
 		return err
 	}
