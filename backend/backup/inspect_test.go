@@ -132,6 +132,28 @@ func TestADestinationThatLosesItsBackupIsReportedAndRefilled(t *testing.T) {
 	})
 }
 
+func TestAMistypedDestinationDoesNotHideABackupElsewhere(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		_, err := s.installation().Take(t.Context(), NewFolder(memdisk.New(), "single"))
+		require.NoError(t, err)
+		beganMs := s.restorableMs()
+		require.Positive(t, beganMs)
+
+		missing := s
+		missing.Place, missing.OpenError = nil, errOutage
+		for _, broken := range []shelf{missing, s.failing("create", "", errOutage)} {
+			_, err := s.installation().Rotate(t.Context(), broken.Rotation)
+			require.ErrorIs(t, err, errOutage)
+			require.Equal(t, beganMs, s.restorableMs())
+		}
+
+		s.good()
+		_, err = s.installation().Rotate(t.Context(), missing.Rotation)
+		require.ErrorIs(t, err, errOutage)
+		require.Zero(t, s.restorableMs(), "the failure of a destination that was in use counts")
+	})
+}
+
 func TestMachinesWithTheirOwnDirectoriesEachMakeOneBackup(t *testing.T) {
 	withShelf(t, 7, func(t *testing.T, s shelf) {
 		machines := []shelf{s.on("a", s.Place), s.on("b", NewFolder(memdisk.New(), "all"))}

@@ -259,7 +259,7 @@ func (t *turn) takeChecked(ctx context.Context, r *Rotation, d dated) (made *Tak
 // deleteOldest deletes the backups that a new backup with a mark replaces. A good backup also replaces unchecked ones.
 func (r *Rotation) deleteOldest(ctx context.Context, older []dated, mark string, done *RotateResult) {
 	kept := 1
-	for _, d := range older {
+	for _, d := range damagedLast(ctx, older) {
 		stage, err := d.stage(ctx)
 		switch {
 		case err != nil:
@@ -279,4 +279,22 @@ func (r *Rotation) deleteOldest(ctx context.Context, older []dated, mark string,
 			done.Undeleted = fmt.Errorf("the backup was made, but old backups are left in %s: %w", r.Name, err)
 		}
 	}
+}
+
+// damagedLast moves the backups that have lost a file to the end, so that they do not displace older intact backups.
+// A backup that cannot be read now, or that needs another keyring, may be intact and keeps its position.
+func damagedLast(ctx context.Context, backups []dated) []dated {
+	var intact, damaged []dated
+	for _, d := range backups {
+		manifest, err := ReadManifest(ctx, d)
+		if err == nil {
+			err = checkFiles(ctx, d.Place, manifest)
+		}
+		if isUnusable(err) {
+			damaged = append(damaged, d)
+		} else {
+			intact = append(intact, d)
+		}
+	}
+	return append(intact, damaged...)
 }

@@ -139,6 +139,20 @@ func TestGoodAndIncompleteBackupsRotateApart(t *testing.T) {
 	})
 }
 
+func TestADamagedBackupDoesNotDisplaceAnIntactOne(t *testing.T) {
+	withShelf(t, 3, func(t *testing.T, s shelf) {
+		intact := s.good()
+		truncated := s.rotate(s.installation())
+		s.truncate(truncated.Name, truncated.Slots[0].Name, 1)
+		lacking := s.rotate(s.installation())
+		s.has(intact, truncated.Name, lacking.Name)
+		require.NoError(t, s.Place.Below(lacking.Name).Remove(t.Context(), lacking.Catalog.Name))
+		next := s.good()
+		s.has(intact, lacking.Name, next)
+		s.has(intact, next, s.good())
+	})
+}
+
 func TestRotationDeletesOnlyItsOwnFiles(t *testing.T) {
 	withShelf(t, 1, func(t *testing.T, s shelf) {
 		first := s.good()

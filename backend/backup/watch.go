@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chasqui/metadata/catalog"
@@ -40,6 +41,9 @@ func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done 
 	if err != nil || level < feature.BackupReports {
 		return err
 	}
+	if r.isUntried(done.Found) {
+		return nil
+	}
 	note := r.noteOf(done.Found, in.Host.Clock)
 	if note.Lost {
 		done.Lost = true
@@ -50,6 +54,20 @@ func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done 
 		return fmt.Errorf("report the state of %s: %w", r.Name, err)
 	}
 	return nil
+}
+
+// isUntried reports whether a command has found no backup in a destination that the cluster has never used, while the
+// cluster has a backup elsewhere. The name may be mistyped, and a report about it would hide that other backup.
+func (r *Rotation) isUntried(found *Inspection) bool {
+	known := found.known
+	if r.WatchEvery > 0 || known.LatestMs == 0 || !found.failed && !errors.Is(found.Problem, ErrNoBackup) {
+		return false
+	}
+	record := known.Turns.Place(r.id())
+	isReported := slices.ContainsFunc(known.Reports, func(report catalog.BackupReport) bool {
+		return report.Destination == cut(r.Name)
+	})
+	return record.GoodMs == 0 && record.IncompleteMs == 0 && !isReported
 }
 
 // otherMachine returns another machine that has reported about the destination within two periods, or "".
