@@ -223,7 +223,7 @@ func (in *Installation) predatesRestore(began time.Time, known *catalog.Backups)
 }
 
 // checkQuickly is verify without the contents of the files: it checks the manifest, its signature, and that all files
-// are present. It also checks their sizes if the store is a sizer.
+// are present. It also checks their sizes if the store knows them.
 func (in *Installation) checkQuickly(ctx context.Context, store Place) (*Manifest, error) {
 	manifest, err := ReadManifest(ctx, store)
 	if err != nil {
@@ -248,13 +248,15 @@ func (in *Installation) checkQuickly(ctx context.Context, store Place) (*Manifes
 	return manifest, nil
 }
 
-// sizer is a Place whose files can be cut short, and that knows their sizes. An object in a bucket is complete or
-// absent.
+// sizer is a Place that knows the sizes of its files.
 type sizer interface {
 	Size(ctx context.Context, name string) (int64, error)
 }
 
 func checkFiles(ctx context.Context, place Place, manifest *Manifest) error {
+	if bucket, ok := place.(describer); ok {
+		return checkListed(ctx, bucket, manifest)
+	}
 	names, err := place.List(ctx)
 	if err != nil {
 		return err

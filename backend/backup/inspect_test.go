@@ -107,6 +107,41 @@ func TestAnInspectionChoosesAsARestoreDoes(t *testing.T) {
 	})
 }
 
+// describedPlace is a place with the listing of a bucket, in which one file has a given description.
+type describedPlace struct {
+	Place
+	name string
+	file ListedFile
+}
+
+func (p describedPlace) Below(name string) Place {
+	return describedPlace{p.Place.Below(name), p.name, p.file}
+}
+
+func (p describedPlace) Describe(ctx context.Context) (map[string]ListedFile, error) {
+	names, err := p.List(ctx)
+	files := map[string]ListedFile{}
+	for _, name := range names {
+		files[name] = ListedFile{}
+	}
+	files[p.name] = p.file
+	return files, err
+}
+
+func TestAnInspectionNoticesTruncatedAndArchivedObjects(t *testing.T) {
+	withShelf(t, 7, func(t *testing.T, s shelf) {
+		older, newest := s.good(), s.rotate(s.installation())
+		inspectWith := func(file ListedFile) *Inspection {
+			bucket := s
+			bucket.Place = describedPlace{s.Place, newest.Slots[0].Name, file}
+			return bucket.inspect()
+		}
+		require.Equal(t, newest.Name, inspectWith(ListedFile{Bytes: newest.Slots[0].Bytes, HasSize: true}).Name)
+		require.Equal(t, older, inspectWith(ListedFile{Bytes: 1, HasSize: true}).Name)
+		require.ErrorIs(t, inspectWith(ListedFile{Archived: true}).Problem, errArchived)
+	})
+}
+
 func TestADestinationThatLosesItsBackupIsReportedAndRefilled(t *testing.T) {
 	withShelf(t, 7, func(t *testing.T, s shelf) {
 		s = s.on("a", s.Place)

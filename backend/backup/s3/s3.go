@@ -91,30 +91,67 @@ const namesMax = 1_000_000
 
 // List implements backup.Place.
 func (b *Bucket) List(ctx context.Context) (names []string, err error) {
-	pages := sdk.NewListObjectsV2Paginator(b.client,
-		&sdk.ListObjectsV2Input{Bucket: &b.bucket, Prefix: &b.prefix, Delimiter: aws.String("/")})
 	add := func(key *string) {
-		if name := strings.TrimSuffix(strings.TrimPrefix(aws.ToString(key), b.prefix), "/"); name != "" {
+		if name := b.nameOf(key); name != "" {
 			names = append(names, name)
 		}
 	}
-	for pages.HasMorePages() {
-		page, err := pages.NextPage(ctx)
-		if err != nil {
-			return nil, err
-		}
+	if err := b.eachPage(ctx, func(page *sdk.ListObjectsV2Output) {
 		for _, folder := range page.CommonPrefixes {
 			add(folder.Prefix)
 		}
 		for _, file := range page.Contents {
 			add(file.Key)
 		}
-		if len(names) > namesMax {
-			return nil, fmt.Errorf("the prefix has more than %d names: give backups their own prefix", namesMax)
-		}
+	}); err != nil {
+		return nil, err
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil // a folder may be on two pages
+}
+
+// Describe returns the files directly below the prefix. The continuations of an object count as parts of its file.
+func (b *Bucket) Describe(ctx context.Context) (map[string]backup.ListedFile, error) {
+	files := map[string]backup.ListedFile{}
+	if err := b.eachPage(ctx, func(page *sdk.ListObjectsV2Output) {
+		for _, object := range page.Contents {
+			name, _, _ := strings.Cut(b.nameOf(object.Key), more)
+			file := files[name]
+			file.Bytes += aws.ToInt64(object.Size)
+			file.HasSize = object.Size != nil
+			class := object.StorageClass
+			if class == types.ObjectStorageClassGlacier || class == types.ObjectStorageClassDeepArchive {
+				file.Archived = true
+			}
+			files[name] = file
+		}
+	}); err != nil {
+		return nil, err
+	}
+	return files, nil
+}
+
+// eachPage calls use with each page of the listing of what is directly below the prefix.
+func (b *Bucket) eachPage(ctx context.Context, use func(*sdk.ListObjectsV2Output)) error {
+	pages := sdk.NewListObjectsV2Paginator(b.client,
+		&sdk.ListObjectsV2Input{Bucket: &b.bucket, Prefix: &b.prefix, Delimiter: aws.String("/")})
+	for listed := 0; pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return err
+		}
+		listed += len(page.CommonPrefixes) + len(page.Contents)
+		if listed > namesMax {
+			return fmt.Errorf("the prefix has more than %d names: give backups their own prefix", namesMax)
+		}
+		use(page)
+	}
+	return nil
+}
+
+// nameOf returns the name of an object or a directory below the prefix.
+func (b *Bucket) nameOf(key *string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(aws.ToString(key), b.prefix), "/")
 }
 
 // Below implements backup.Place.

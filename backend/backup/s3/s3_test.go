@@ -187,6 +187,29 @@ func TestALargeFileIsInSeveralObjects(t *testing.T) {
 	}
 }
 
+func TestAListingDescribesFiles(t *testing.T) {
+	client := open(t, func(s *strict) {
+		s.before = func(w http.ResponseWriter, _ *http.Request) bool {
+			_, err := io.WriteString(w, `<ListBucketResult>
+				<Contents><Key>p/cold</Key><Size>1</Size><StorageClass>DEEP_ARCHIVE</StorageClass></Contents>
+				<Contents><Key>p/large</Key><Size>5</Size><StorageClass>GLACIER_IR</StorageClass></Contents>
+				<Contents><Key>p/large.more</Key><Size>2</Size></Contents>
+				<Contents><Key>p/unknown</Key></Contents>
+			</ListBucketResult>`)
+			return err == nil
+		}
+	})
+	bucket, err := s3.New(client, "backups/p", func(text string) { t.Error(text) })
+	require.NoError(t, err)
+	files, err := bucket.Describe(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, map[string]backup.ListedFile{
+		"cold":    {Bytes: 1, HasSize: true, Archived: true},
+		"large":   {Bytes: 7, HasSize: true},
+		"unknown": {},
+	}, files)
+}
+
 func TestABucketTellsWhetherDeletedFilesTakeSpace(t *testing.T) {
 	for _, test := range []struct {
 		name, deleteMarker, versioning string
