@@ -139,6 +139,11 @@ func TestGoodAndIncompleteBackupsRotateApart(t *testing.T) {
 	})
 }
 
+func TestTheAdviceForAnOldCopyFitsIntoAReport(t *testing.T) {
+	text := newDated(NewFolder(memdisk.New(), "all"), time.Now(), 1, 1_000_000_000).unknown().Error()
+	require.Equal(t, text, cut(text))
+}
+
 func TestADamagedBackupDoesNotDisplaceAnIntactOne(t *testing.T) {
 	withShelf(t, 3, func(t *testing.T, s shelf) {
 		intact := s.good()

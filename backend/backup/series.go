@@ -40,10 +40,10 @@ func (d dated) checkKnown(ctx context.Context, stage string, known *catalog.Back
 	return d.unknown()
 }
 
+// unknown returns the error about the backup. It must fit into a report (catalog.BackupReportBytesMax).
 func (d dated) unknown() error {
-	return fmt.Errorf("%w: it has not made %s. To get that data back, restore it into a new cluster. To continue with "+
-		"the present data, stop any clone, and run chasqui backup once with --keep and --new-series",
-		ErrUnknownBackup, d.name)
+	return fmt.Errorf("%w: it has not made %s. Restore that into a new cluster, or stop any clone and run chasqui "+
+		"backup once with --keep and --new-series", ErrUnknownBackup, d.name)
 }
 
 // isRecorded reports whether the catalog has the backup as the latest of a destination. After a rewind of the catalog,
