@@ -79,7 +79,8 @@ Example:
     chasqui keyring rotate /etc/chasqui/keyring    # it takes over
     chasqui keyring forget /etc/chasqui/keyring    # the old one is removed
 
-Earlier backups need the old key: keep a copy of the old file with them.`
+Earlier backups need the old key: keep a copy of the old file with them. Make a backup with --keep to the usual
+destination just before the last step. Otherwise the cluster cannot restore its newest backup, and reports backup-lost.`
 }
 
 // Run adds a key.
