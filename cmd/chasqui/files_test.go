@@ -58,7 +58,8 @@ func TestFilesThatWereSavedOnWindows(t *testing.T) {
 
 	chain, _ := nodetest.Certificate(t, time.Now(), time.Now().Add(time.Hour))
 	noKeys := savedOnWindows(t, `{"keys": []}`)
-	dev := devOf(t, "--auth=on", "--issuer-ca="+savedOnWindows(t, string(chain)), "--issuer-keys=https://a="+noKeys)
+	dev := devOf(t, "--auth=on", "--issuer=https://127.0.0.1:1", "--issuer-ca="+savedOnWindows(t, string(chain)),
+		"--issuer-keys=https://a="+noKeys)
 	err = dev.RunUntil(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard})
 	require.ErrorContains(t, err, "has no public key", "and the certificate, which is read first, is accepted")
 	for file, says := range map[string]string{noKeys: "has no public key",

@@ -69,7 +69,7 @@ var allSecrets = []secretRow{
 	{name: "session of a role", origins: []string{"session.go EncryptSession"}, brief: true,
 		make:  (*keeping).assumeRole,
 		works: func(k *keeping) error { return k.signs(k.session, k.token) }, named: `assume their (roles) again`},
-	{name: "link to the console", origins: []string{"consolepages.go serveConsole", "console.go consoleLink"}, brief: true,
+	{name: "link to the console", origins: []string{"consolepages.go serveConsole", "console.go ConsoleLink"}, brief: true,
 		make:  func(k *keeping) { k.link = strings.TrimSpace(k.run("console")) },
 		works: (*keeping).logsIn, named: `chasqui (console) prints a new link`},
 	{name: "data key", origins: []string{"kms.go Wrap", "rotate.go Replace", "message.go Encrypt", "message.go encrypt"},

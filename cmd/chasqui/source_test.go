@@ -41,7 +41,7 @@ func readSource(t *testing.T, folders ...string) *source {
 		}
 		return loaded
 	}
-	s.commands = load(".", "./commands/...", "./export", "./repair", "./status", "./cli", "./adminserver",
+	s.commands = load(".", "./daemon", "./commands/...", "./export", "./repair", "./status", "./cli", "./adminserver",
 		"../../node/real", "../../node/health")
 	s.others = load(folders...)
 	for _, p := range s.commands {
