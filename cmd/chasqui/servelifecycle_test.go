@@ -139,8 +139,10 @@ func TestAnOldCopyOfTheFirstMachineNeverServes(t *testing.T) {
 		require.Contains(d, d.run("msg receive q --delete --wait 20s"), "deleted")
 		d.run("msg send q kept")
 
-		beforeGrowth()
-		d.refuses(machineA, withHosts, "a copy from before the growth")
+		for _, restore := range []func(){beforeGrowth, withOneNewcomer} {
+			restore()
+			d.refuses(machineA, withHosts, "a copy from before the growth")
+		}
 		for _, restore := range []func(){beforeGrowth, withOneNewcomer, beforeVotes} {
 			restore()
 			time.Sleep(drillStep)

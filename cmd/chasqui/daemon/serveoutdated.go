@@ -43,8 +43,8 @@ const (
 	examinationTimeout = 5 * time.Second
 )
 
-// checkListedHosts returns an error if --hosts names a running host that a single machine has never seen.
-// The host stores the key of a newcomer before it admits it, so this is no machine that is joining right now.
+// checkListedHosts returns an error if --hosts names a running host that a machine before the end of its growth
+// has never seen. The host stores the key of a newcomer before it admits it, so this is no machine that is joining.
 func (m *allRoles) checkListedHosts(host node.Host, directory *lifecycle.Directory) error {
 	if directory.Fingerprint == "" {
 		return nil // without its key the machine is a stranger to every host

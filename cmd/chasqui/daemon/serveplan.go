@@ -65,7 +65,7 @@ func (m *allRoles) checkPlan(host node.Host, directory *lifecycle.Directory) (er
 			return fmt.Errorf("data directory %s: %w", m.Data, err)
 		}
 	}
-	if m.plan.State == lifecycle.Alone {
+	if m.plan.State.HasOnlyCopy() && !m.plan.State.Founds() && !directory.CanHaveGrown(m.plan.ID) {
 		return m.checkListedHosts(host, directory)
 	}
 	return nil

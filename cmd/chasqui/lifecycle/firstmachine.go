@@ -115,7 +115,7 @@ func (in *inputs) checkFirstMachine(p *Plan) error {
 	case in.Rejoin && p.State.HasNoPeers():
 		return errors.New("--rejoin: a machine that is alone has no host to copy from. To replace a machine of a " +
 			"cluster, give --hosts and a new token. Otherwise restore a backup")
-	case in.Rejoin && p.State != Member && !in.dir.Rejoined && countMetadataHosts(peers) < hosts.Founders-1:
+	case in.Rejoin && p.State != Member && !in.dir.Rejoined && !in.dir.CanHaveGrown(p.ID):
 		return ErrNoCopyElsewhere
 	case p.State == Growing && in.dir.hasOnlyKeys():
 		return fmt.Errorf("%s has only the keys of a machine that other hosts have joined. Put its data back. If the data "+
@@ -128,14 +128,15 @@ func (in *inputs) checkFirstMachine(p *Plan) error {
 var ErrNoCopyElsewhere = errors.New("--rejoin: the growth to three machines has not finished, so this machine had " +
 	"the only complete copy. Put its data back, or restore a backup: see docs/one-machine.md")
 
-func countMetadataHosts(pins []secure.Pin) int {
+// CanHaveGrown reports whether the first machine, which has this ID, knows the two metadata hosts that a growth needs.
+func (d *Directory) CanHaveGrown(id string) bool {
 	ids := map[string]bool{}
-	for _, pin := range pins {
+	for _, pin := range d.peers(id) {
 		if pin.Has(secure.MetadataHost) {
 			ids[pin.ID] = true
 		}
 	}
-	return len(ids)
+	return len(ids) >= hosts.Founders-1
 }
 
 // OutdatedError says that a data directory is a copy from before its cluster grew, and what to do. id is its host.
