@@ -21,11 +21,13 @@ import (
 func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 	t.Parallel()
 	var programs []string
+	knowsTopicUnheard := map[string]bool{}
 	for _, release := range scenario.Releases() {
 		if release.Level >= feature.HealthNotices { // earlier releases cannot say that they are too old
 			program := filepath.Join(t.TempDir(), release.Name())
 			require.NoError(t, bugs.BuildRelease("..", t.TempDir(), program, release.Commit))
 			programs = append(programs, program)
+			knowsTopicUnheard[program] = release.Level >= feature.Balances
 		}
 	}
 	address, err := procs.FreeAddress()
@@ -63,7 +65,11 @@ func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 	for _, program := range programs {
 		status := run(program, "status")
 		assert.Contains(t, status, "full is paused")
-		assert.Regexp(t, "too old to explain .*topic-unheard", status)
+		if knowsTopicUnheard[program] {
+			assert.Contains(t, status, "NOTICE topic-unheard")
+		} else {
+			assert.Regexp(t, "too old to explain .*topic-unheard", status)
+		}
 		for _, line := range []string{"top", "queue ls --counts", "queue show full", "dlq ls", "msg peek dead",
 			"topic show heard", "usage", "audit"} {
 			assert.NotRegexp(t, "too old|msgpack", run(program, line), line)
