@@ -30,6 +30,7 @@ type Store struct {
 	fileBytes int64
 	inherited uint64 // the newest file of earlier processes; 0 if there is none, or if the store is only read
 	reads     *reads // nil without LimitReads
+	open      openFiles
 
 	writing  sync.Mutex // held while files are written or removed
 	current  *writer    // the file that gets new segments; nil if there is none
@@ -196,6 +197,7 @@ func (s *Store) IsEmpty() bool {
 
 // Close closes the file that gets new segments. Another Put makes a new one.
 func (s *Store) Close() {
+	s.open.closeAll()
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.closeUnlinked()
@@ -369,8 +371,14 @@ func (s *Store) ReadPart(id queue.SegmentID, offset, length uint32) ([]byte, err
 	if !ok || int64(offset)+int64(length) > int64(at.size) {
 		return nil, ErrMissing
 	}
-	at.offset, at.size = at.offset+int64(offset), int32(length)
-	return s.reads.do(context.Background(), false, func() ([]byte, error) { return s.readUnverified(&at) })
+	return s.reads.do(context.Background(), false, func() ([]byte, error) {
+		data := make([]byte, length)
+		err := s.open.readAt(s.host.Disk, path.Join(s.dir, fileName(at.file)), data, at.offset+int64(offset))
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
+			return nil, fmt.Errorf("%w: %w", ErrMissing, err)
+		}
+		return data, err
+	})
 }
 
 func (s *Store) readUnverified(at *location) ([]byte, error) {
@@ -416,6 +424,7 @@ const compactFilesMax = 4
 func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	s.open.closeAll()
 	if err := s.findLostFiles(); err != nil {
 		return err
 	}
@@ -486,6 +495,7 @@ func (s *Store) remove(number uint64) error {
 	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("free the space of old messages: %w", err)
 	}
+	s.open.closeAll()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.files, number)

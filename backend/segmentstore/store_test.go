@@ -3,7 +3,9 @@ package segmentstore
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"path"
+	"slices"
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
@@ -189,4 +191,47 @@ func TestAFullDiskKeepsWhatItHas(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, run.Records, records)
 	}
+}
+
+// countingDisk counts the files that are open, and how often one was opened.
+type countingDisk struct {
+	node.Disk
+	opened, open int
+}
+
+type countedFile struct {
+	node.File
+	disk *countingDisk
+}
+
+func (d *countingDisk) Open(name string) (node.File, error) {
+	file, err := d.Disk.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	d.opened++
+	d.open++
+	return countedFile{file, d}, nil
+}
+
+func (f countedFile) Close() error {
+	f.disk.open--
+	return f.File.Close()
+}
+
+func TestReadsOfBodiesShareAnOpenFileUntilTheNextSweep(t *testing.T) {
+	disk := &countingDisk{Disk: memdisk.New()}
+	s, segment := open(t, disk), segmentOf(1, 1000)
+	require.NoError(t, s.Put([]queue.Segment{segment}))
+	before := disk.opened
+	for offset := range uint32(100) {
+		part, err := s.ReadPart(segment.ID, offset, 10)
+		require.NoError(t, err)
+		require.Equal(t, segment.Records[offset:offset+10], part)
+	}
+	require.Equal(t, 1, disk.opened-before)
+	require.NoError(t, s.Sweep(func() (iter.Seq[queue.Segment], error) {
+		return slices.Values([]queue.Segment{segment}), nil
+	}))
+	require.Zero(t, disk.open, "an open file would hide its deletion, and keep its disk space")
 }
