@@ -155,7 +155,7 @@ func GetLoad(ctx context.Context, client *rpc.Client, address string, slot uint1
 	return *load, err
 }
 
-// RefreshResponse says whether a partition can be split at once after it has got its settings.
+// RefreshResponse says whether a partition can be split after it has got its settings.
 type RefreshResponse struct{ Splittable bool }
 
 // Fields writes or reads the response.

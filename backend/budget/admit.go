@@ -102,7 +102,7 @@ func (p *Plan) Admit(kind Kind, queueID uint64, bytes int64, g Group) Refusal {
 	rules := kind.Rules()
 	exceeds := func(s Share) bool { return !s.Fits(bytes) && (!rules.stored || s.Held >= movedBytesMin) }
 	switch {
-	case rules.overdraft && p.beyond(adding.overdraft):
+	case rules.overdraft && p.exceeds(adding):
 		return MemoryFull
 	case !rules.shares:
 	case exceeds(p.add.share(queueID)) && (!rules.stored || p.AboveLimit()):

@@ -44,7 +44,7 @@ func TestGreedyQueuesLeaveRoomForSmallQueues(t *testing.T) {
 		}
 		h.Refresh()
 		require.True(t, h.Load().Full(), "seed %d", seed)
-		require.Less(t, h.Used(), limit+min(limit/3, adding.overdraft), "seed %d", seed)
+		require.Less(t, h.Used(), limit+min(limit/3, adding.overdraft(limit)), "seed %d", seed)
 		require.True(t, h.Plan().add.share(1).Fits(1000), "seed %d", seed)
 		require.True(t, h.Plan().add.share(2).Fits(100_000), "seed %d", seed)
 	}
@@ -65,7 +65,10 @@ func TestTheOverdraftEnds(t *testing.T) {
 	for _, c := range []struct {
 		limit, held int64
 		small       bool
-	}{{16 * mib, 100 * mib, true}, {16 * mib, 16*mib + adding.overdraft, false}, {0, 1 << 40, true}} {
+	}{
+		{16 * mib, 47 * mib, true}, {16 * mib, 48 * mib, false}, {128 * mib, 191 * mib, true}, {128 * mib, 192 * mib, false},
+		{1024 * mib, 1151 * mib, true}, {1024 * mib, 1152 * mib, false}, {0, 1 << 40, true},
+	} {
 		h := New(c.limit)
 		report(h.NewSource(), []queue.Holding{{Queue: 1, Memory: c.held}, {Queue: 2}})
 		require.Equal(t, c.limit == 0, h.Plan().add.share(1).Fits(1), c)

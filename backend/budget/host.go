@@ -8,7 +8,7 @@ import (
 )
 
 // The plan is made again when the queues have changed by 1/stepParts of the limit, or by stepBytesMax.
-const stepParts, stepBytesMax = 64, 8 << 20
+const stepParts, stepBytesMax = 64, WaitingBytes / 8
 
 // Host is the budget of a backend host. It is safe for concurrent use, and takes no lock outside this package.
 type Host struct {
@@ -134,9 +134,9 @@ func (h *Host) Largest(r Resource, n int) []queue.Holding {
 }
 
 // marks returns which thresholds a load has passed. A plan does not outlast a change of them.
-func (l Load) marks() [6]bool {
-	return [...]bool{l.Short(), l.Above(draining.percent), l.Full(), l.Above(100), l.Overdrawn(),
-		l.beyond(adding.overdraft)}
+func (l Load) marks() [7]bool {
+	return [...]bool{l.Used > WaitingBytes, l.Short(), l.Above(draining.percent), l.Full(), l.Above(100), l.Overdrawn(),
+		l.exceeds(adding)}
 }
 
 // Source is a replica that holds messages.

@@ -11,7 +11,8 @@ import (
 // may reload, or spills and reloads would undo each other.
 //
 //	the queue is                        the partition keeps                   and reloads
-//	within its share of 50 %            everything but old bodies             two segments ahead, and for a search
+//	within its share of WaitingBytes    everything                            two segments ahead, and for a search
+//	within its share of 50 %            half of the first share               the same
 //	above it                            a few segments                        what consumers need now
 //	above its share of 75 %             the headers that consumers need       while these fit into the share
 //	without a share (host overdrawn)    the same                              in turns
@@ -56,7 +57,12 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 	allowed := part.Window > headersOf(2*part.Segment) && part.Window-headersOf(part.Segment) <= p.search.perPartition(id)
 	switch {
 	case drains && p.Roomy(id, part.Segment):
-		return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false
+		share := max(p.waiting.perPartition(id), waitingBytesMin)
+		if part.Resident <= share {
+			return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false
+		}
+		// Half of the share leaves room, so that each round moves many messages.
+		return Keep{Messages: max(few, int(share/2/queue.HeaderBytes)), Bytes: share / 2}, true
 	case part.Consumed && (drains && part.Locked || !drains && allowed):
 		return Keep{Messages: few, ForSearch: true}, true
 	case drains:

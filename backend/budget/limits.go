@@ -1,9 +1,6 @@
 package budget
 
-import (
-	"math"
-	"time"
-)
+import "math"
 
 // This file has the thresholds and allowances of the policy. The sizes of steps stand beside the code that takes them.
 
@@ -11,10 +8,24 @@ import (
 type use struct {
 	// percent is the part of the limit up to which all queues may grow.
 	percent int64
-	// overdraft is by how many bytes small queues may take the host above its limit. Large queues may have filled the
-	// limit, because requests in progress are not counted, or because the limit was higher before a restart.
-	overdraft int64
+	// overdraftMax is the overdraft of a host with much memory.
+	overdraftMax int64
 }
+
+// overdraft returns by how many bytes small queues may take a host above its limit. Large queues may have filled the
+// limit, because requests in progress are not counted, or because the limit was higher before a restart.
+func (u use) overdraft(limit int64) int64 { return scaled(u.overdraftMax, limit) }
+
+// scaled returns an allowance for a host with a limit. It shrinks with the limit from largeLimit down to smallLimit,
+// because a small machine has little memory beyond its limit.
+func scaled(allowance, limit int64) int64 {
+	if limit == 0 {
+		return allowance
+	}
+	return allowance * min(max(limit, smallLimit), largeLimit) / largeLimit
+}
+
+const smallLimit, largeLimit = 64 << 20, 256 << 20
 
 // multiple returns what the queues divide while so many bytes are free.
 func (u use) multiple(free int64) int64 { return free * u.percent / (100 - u.percent) }
@@ -25,18 +36,18 @@ var (
 	keeping = use{percent: 50}
 	// draining brings messages for consumers. It ends before adding, so a queue whose consumers delete nothing still takes
 	// messages, which go to the disk.
-	draining = use{percent: 75, overdraft: 64 << 20}
+	draining = use{percent: 75, overdraftMax: 64 << 20}
 	// adding accepts new messages, in memory and on the disk.
-	adding = use{percent: 90, overdraft: 128 << 20}
+	adding = use{percent: 90, overdraftMax: 128 << 20}
 )
 
 // The thresholds that act before the shares do.
 const (
-	// Bursts stay in memory while all messages take less than 1/plentyParts of the limit and plentyBytesMax. Small loads
-	// then need no disk reads. More would enlarge each snapshot, which halves the throughput of a burst.
-	plentyParts, plentyBytesMax = 8, 256 << 20
-	// BodyAge is the age from which bodies leave the memory, so that snapshots do not write an idle backlog again.
-	BodyAge = time.Minute
+	// The queues divide WaitingBytes for the messages that wait in memory, however much is free. The rest waits on the
+	// disk. So a steady flow needs no disk reads, and snapshots stay small, which keeps the log and a restart short.
+	WaitingBytes = 16 << 20
+	// A partition with up to waitingBytesMin stays in memory, because its active segment would take as much.
+	waitingBytesMin = 256 << 10
 	// reportPercent is the part of its limit from which a host tells its peers, so that they spill in time.
 	reportPercent = 25
 	// LowPercent is the part of the limit from which operators are warned, and no partition migrates to the host.
@@ -65,6 +76,10 @@ const (
 	// Commands that wait to be applied may take 1/arrivalParts of the limit, but at least arrivalBytesMin and at most
 	// arrivalBytesMax. One queue gets about half of that.
 	arrivalParts, arrivalBytesMin, arrivalBytesMax = 4, 32 << 20, 256 << 20
+	// A split brings up to splitBytesMax back into memory. That takes about a second, during which receives wait.
+	splitBytesMax = 64 << 20
+	// unwrittenBytesMax is how many bytes of segments may wait for the disk on a host with much memory.
+	unwrittenBytesMax = 256 << 20
 	// A queue that holds less than movedBytesMin takes messages from other queues.
 	movedBytesMin = 1 << 20
 	// A partition with up to smallMemory may migrate to any host that is not above its limit, and one with up to smallDisk

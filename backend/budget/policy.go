@@ -2,6 +2,10 @@
 // shortage bears it. [Decide] is the policy: a pure function from [Facts] to a [Plan], which says what each queue may
 // add (admit.go), keep and reload (keep.go). [Host] collects the facts, and caches the plan.
 //
+// Waiting messages get [WaitingBytes] of memory, whatever the limit is, and the rest waits on the disk. That division
+// never rejects a send or stops a reload. The limit is for what cannot leave memory, such as deduplication IDs and
+// messages in flight.
+//
 // A multiple of what is free is divided among the accounts, and each account's share among its queues. A queue above
 // its share must not grow. So one queue alone can fill most of a host, and all shares shrink as the host fills.
 // Switches divide their buffers like this (dynamic queue length thresholds).
@@ -41,17 +45,31 @@ type Load struct {
 // Above reports whether more than a part of the limit is used.
 func (l Load) Above(percent int64) bool { return l.Limit != 0 && l.Used > l.Limit/100*percent }
 
-// Plentiful reports whether bursts may stay in memory.
-func (l Load) Plentiful() bool { return l.Used < min(l.Limit/plentyParts, plentyBytesMax) }
+// Crowded reports whether some queues may have to move waiting messages to the disk.
+func (l Load) Crowded() bool { return l.Used > WaitingBytes || l.Short() }
 
-// Short reports whether the largest queues must spill.
+// UnwrittenMax returns how many bytes of segments may wait for the disk, in all slots together.
+func (l Load) UnwrittenMax() int64 { return scaled(unwrittenBytesMax, l.Limit) }
+
+// SplitBytesMax returns how many bytes of messages may return from the disk so that their partition can be split.
+func (l Load) SplitBytesMax() int64 {
+	if l.Limit == 0 {
+		return splitBytesMax
+	}
+	return min(splitBytesMax, l.Limit/100*keeping.percent-l.Used)
+}
+
+// Short reports whether the largest queues may keep only what their consumers need.
 func (l Load) Short() bool { return l.Above(keeping.percent) }
 
 // Full reports whether the largest queues refuse sends.
 func (l Load) Full() bool { return l.Above(adding.percent) }
 
 // Overdrawn reports whether the overdraft for consumers is spent.
-func (l Load) Overdrawn() bool { return l.beyond(draining.overdraft) }
+func (l Load) Overdrawn() bool { return l.exceeds(draining) }
+
+// exceeds reports whether the overdraft for a use is spent.
+func (l Load) exceeds(u use) bool { return l.beyond(u.overdraft(l.Limit)) }
 
 func (l Load) beyond(overdraft int64) bool { return l.Limit != 0 && l.Used > l.Limit+overdraft }
 
@@ -105,11 +123,11 @@ type Plan struct {
 	facts   Facts // without Holdings
 	windows int64 // the part of Used that the allowance for windows covers
 	// table is nil while the host has room for all queues, and a division while it limits no queue.
-	table                                   table
-	keep, search, drain, add, disk, lowDisk *division
+	table                                            table
+	waiting, keep, search, drain, add, disk, lowDisk *division
 }
 
-// Decide returns the plan for a host. It reads the holdings only if memory or disk is short.
+// Decide returns the plan for a host. It reads the holdings only if something must be divided.
 func Decide(f Facts) *Plan {
 	p := &Plan{Load: Load{lowestLimit(f.Limit, f.Peers), f.Used}, facts: f}
 	p.facts.Holdings = nil
@@ -124,7 +142,7 @@ func Decide(f Facts) *Plan {
 			return nil
 		}
 		free := p.Limit - p.Used
-		return divide(r, max(0, u.multiple(free+exempt), min(p.Limit/fullParts, free+u.overdraft)))
+		return divide(r, max(0, u.multiple(free+exempt), min(p.Limit/fullParts, free+u.overdraft(p.Limit))))
 	}
 	disk := func(bytes int64) *division {
 		if f.Stored <= bytes/2 { // each queue could double
@@ -132,8 +150,11 @@ func Decide(f Facts) *Plan {
 		}
 		return divide(OnDisk, bytes)
 	}
+	if p.Used > WaitingBytes {
+		p.waiting = divide(InMemory, WaitingBytes)
+	}
 	if p.Short() {
-		p.search = divide(forWindow, min(p.Limit/searchParts, draining.overdraft))
+		p.search = divide(forWindow, min(p.Limit/searchParts, draining.overdraft(p.Limit)))
 		p.windows = p.table.grantWindows(p.search)
 	}
 	p.keep, p.drain = memory(keeping, InMemory, 0), memory(draining, InMemory, 0)

@@ -89,7 +89,7 @@ func TestMemoryIsBoundedAlthoughReportsAreLate(t *testing.T) {
 		}
 		end := follower.decide()
 		require.True(t, end.Above(LowPercent), "memory is used")
-		require.LessOrEqual(t, end.Used, end.Limit+min(end.Limit/8, adding.overdraft)+int64(late+1)*2*round)
+		require.LessOrEqual(t, end.Used, end.Limit+min(end.Limit/8, adding.overdraft(end.Limit))+int64(late+1)*2*round)
 	})
 }
 
@@ -128,7 +128,7 @@ func TestEveryQueueDrains(t *testing.T) {
 		m, turns := drawModel(t), Turns{}
 		m.fill(t, 1000)
 		step, first := max(turnBytes, m.limit/64), slices.Clone(m.queues)
-		most := max(m.decide().Used, m.limit+draining.overdraft+step) + turnsMax*step
+		most := max(m.decide().Used, m.limit+draining.overdraft(m.limit)+step) + turnsMax*step
 		const rounds = 3
 		served := make([]int, len(m.queues))
 		for range rounds * (1 + len(m.queues)/turnsMax) {
@@ -154,7 +154,7 @@ func TestOnAnOverdrawnHostOnlyAPartitionWithConsumersFetches(t *testing.T) {
 	m, turns := &model{limit: 16 * mib, queues: []queue.Holding{{Queue: 1, Memory: 17 * mib}}}, Turns{}
 	part := Partition{ID: queue.PartitionID{Queue: 1}}
 	require.True(t, turns.MayFetch(m.decide(), part))
-	m.queues[0].Memory += draining.overdraft
+	m.queues[0].Memory += draining.overdraft(m.limit)
 	require.False(t, turns.MayFetch(m.decide(), part))
 	part.Consumed = true
 	require.True(t, turns.MayFetch(m.decide(), part))
@@ -187,9 +187,9 @@ func TestSearchesGetRoomAndComeToRest(t *testing.T) {
 			require.LessOrEqual(t, spills, 2*len(searchers), "spills and reloads undo each other")
 		}
 		end, n := m.decide(), int64(len(searchers))
-		require.LessOrEqual(t, end.Used, m.limit+min(m.limit/2, draining.overdraft)+n*step)
+		require.LessOrEqual(t, end.Used, m.limit+min(m.limit/2, draining.overdraft(m.limit))+n*step)
 		for _, q := range searchers {
-			require.True(t, end.Overdrawn() || q.Window >= min(m.limit/searchParts, draining.overdraft)/n/n)
+			require.True(t, end.Overdrawn() || q.Window >= min(m.limit/searchParts, draining.overdraft(m.limit))/n/n)
 		}
 	})
 }
@@ -204,7 +204,10 @@ func TestAPartitionMayKeepWhatItReloads(t *testing.T) {
 			part := Partition{ID: queue.PartitionID{Queue: q.Queue}, Resident: q.Memory, Segment: queue.SegmentMessagesMax,
 				Consumed: true}
 			keep, limited := plan.Keep(part)
-			require.False(t, limited && plan.Roomy(q.Queue, part.Segment), "%+v", q)
+			if limited && plan.Roomy(q.Queue, part.Segment) {
+				require.Greater(t, part.Resident, max(plan.waiting.perPartition(q.Queue), waitingBytesMin), "%+v", q)
+				require.GreaterOrEqual(t, keep.Bytes, int64(waitingBytesMin/2), "%+v", q)
+			}
 			if plan.drain.share(q.Queue).Fits(1) {
 				require.Greater(t, keep.Messages, 2*part.Segment, "%+v", q)
 			}

@@ -24,7 +24,7 @@ const (
 // Of returns how many bytes of the resource are held.
 func (r Resource) Of(h *queue.Holding) int64 {
 	if r == forWindow && h.Locked { // with less, two searches would take the allowance from each other forever
-		return draining.overdraft
+		return draining.overdraftMax
 	}
 	return [...]int64{InMemory: h.Memory, OnDisk: h.Stored, forWindow: h.Window, besideWindow: h.Memory - h.Window}[r]
 }
@@ -121,9 +121,9 @@ func (t table) divide(r Resource, bytes int64) *division {
 		queues[h.Account] = append(queues[h.Account], r.Of(&h))
 		sums[h.Account] += r.Of(&h)
 	}
-	d := &division{t, r, fairShare(slices.Collect(maps.Values(sums)), bytes), map[string]int64{}}
+	d := &division{t, r, FairShare(slices.Collect(maps.Values(sums)), bytes), map[string]int64{}}
 	for account, sizes := range queues {
-		d.queues[account] = fairShare(sizes, d.account)
+		d.queues[account] = FairShare(sizes, d.account)
 	}
 	return d
 }
@@ -139,9 +139,9 @@ func (t table) grantWindows(shares *division) (granted int64) {
 	return granted
 }
 
-// fairShare returns the max-min fair share of so many bytes: small holders keep what they have, and the others divide
+// FairShare returns the max-min fair share of so many bytes: small holders keep what they have, and the others divide
 // the rest evenly. It sorts the sizes.
-func fairShare(sizes []int64, bytes int64) int64 {
+func FairShare(sizes []int64, bytes int64) int64 {
 	slices.Sort(sizes)
 	for len(sizes) > 1 && sizes[0] < bytes/int64(len(sizes)) {
 		sizes, bytes = sizes[1:], bytes-sizes[0]

@@ -8,6 +8,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -91,20 +92,34 @@ func (e *Event) String() string {
 	}
 }
 
-// A Log has at most pagesMax pages of pageEvents events, some 6 MB. When it is full, it forgets the oldest page.
+// The logs of a host share PagesMax pages of pageEvents events, some 6 MB. A log that is full forgets its oldest page.
 const (
 	pageEvents = 1000
-	pagesMax   = 100
+	PagesMax   = 100
+	// pagesMin lets a log remember at least one full page.
+	pagesMin = 2
 )
 
 // Log has the latest events of one slot. The zero value is empty. Only the result of Pages may be used concurrently
 // with Record.
-type Log struct{ pages [][]Event }
+type Log struct {
+	pages [][]Event
+	limit int // of pages; 0 means PagesMax
+}
+
+// Len returns the number of pages.
+func (l *Log) Len() int { return len(l.pages) }
+
+// Limit sets how many pages the log may have, and forgets the oldest pages beyond that.
+func (l *Log) Limit(pages int) {
+	l.limit = max(pages, pagesMin)
+	l.pages = slices.Delete(l.pages, 0, max(0, len(l.pages)-l.limit))
+}
 
 func (l *Log) add(e Event) {
 	last := len(l.pages) - 1
 	if last < 0 || len(l.pages[last]) == pageEvents {
-		if len(l.pages) == pagesMax {
+		if len(l.pages) == cmp.Or(l.limit, PagesMax) {
 			l.pages = slices.Delete(l.pages, 0, 1)
 		}
 		l.pages = append(l.pages, make([]Event, 0, pageEvents))

@@ -96,11 +96,11 @@ func TestTheOldestEventsAreForgotten(t *testing.T) {
 	first, before := [16]byte{1}, Pages(nil)
 	r.apply(queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{MessageID: first}}})
 	before = r.log.Pages()
-	for range pageEvents * pagesMax {
+	for range pageEvents * PagesMax {
 		r.log.add(Event{Kind: Purged})
 	}
 	require.Empty(t, r.log.Pages().Of(partition, first))
-	require.Len(t, r.log.pages, pagesMax)
+	require.Len(t, r.log.pages, PagesMax)
 	require.Len(t, before.Of(partition, first), 1, "what was read before stays as it was")
 }
 
@@ -139,4 +139,18 @@ func BenchmarkSend(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestALimitForgetsTheOldestPages(t *testing.T) {
+	var l Log
+	for i := range 10 * pageEvents {
+		l.add(Event{AtMs: int64(i)})
+	}
+	l.Limit(3)
+	require.Equal(t, 3, l.Len())
+	require.EqualValues(t, 7*pageEvents, l.Pages()[0][0].AtMs)
+	l.add(Event{})
+	require.Equal(t, 3, l.Len())
+	l.Limit(0)
+	require.Equal(t, pagesMin, l.Len(), "a slot among many still remembers its latest events")
 }

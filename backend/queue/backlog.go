@@ -30,6 +30,11 @@ const (
 	// Beyond it the messages on the disk wait, until retention or a redrive policy removes some. SQS, too, looks for
 	// message groups among the first 120,000 messages of a FIFO queue only.
 	failedMax = 120_000
+	// headersAhead is how many messages are reloaded ahead at least, if their bodies stay on the disk. Two segments of
+	// large messages would not be enough for many consumers.
+	headersAhead = 64
+	// reloadBytesMax bounds the segments of large messages that are read for one log entry.
+	reloadBytesMax = 2 << 20
 	// groupsScanMax is how many groups of a FIFO queue are asked for a message that no consumer has received.
 	groupsScanMax = 16
 )
@@ -54,6 +59,8 @@ func (m *State) NeedsReload(id PartitionID, ahead int, search bool) bool {
 	case waiting < ahead*p.spilled.maxMessages && int64(waiting)*p.bytes < int64(ahead*segmentBytesMax*open):
 		return true
 	case waiting < BatchMax*(ahead-1): // of large messages, less than one would do
+		return true
+	case ahead > 0 && waiting < headersAhead && p.evicts(m.Level):
 		return true
 	default:
 		return search && p.isSearching() || p.isOvertaken()
@@ -156,6 +163,8 @@ type PendingReload struct {
 	offset    int64
 	// headers says that the bodies stay in the segment.
 	headers bool
+	// Early says that other segments of the partition come first. The reload has no effect unless theirs have.
+	Early bool
 }
 
 func (m *State) pendingReload(p *partition, r *segment) PendingReload {
@@ -179,6 +188,31 @@ func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 	}
 	r, _, _ := p.log.at(p.next())
 	return PendingReload{Partition: id, Segment: r.export(p.log.segmentsID()), log: true, offset: p.next()}, true
+}
+
+// EarlyReloads returns the segments that follow the one of NextReload and should share its log entry. A segment has
+// only a few large messages, and an entry for each segment would double the cost of draining them.
+func (m *State) EarlyReloads(id PartitionID) (early []PendingReload) {
+	p := m.partition(id)
+	if p == nil || p.spilled == nil || !p.evicts(m.Level) {
+		return nil
+	}
+	first := p.spilled.first().number
+	messages, bytes := 0, 0
+	p.spilled.segments.Ascend(func(r segment) bool {
+		messages += r.messages
+		bytes += r.size
+		if messages > headersAhead || bytes > reloadBytesMax {
+			return false
+		}
+		if r.number != first {
+			reload := m.pendingReload(p, &r)
+			reload.Early = true
+			early = append(early, reload)
+		}
+		return true
+	})
+	return early
 }
 
 // Command returns the command that reloads the segment. records are its records, or nil if it is still active.

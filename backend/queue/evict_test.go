@@ -128,7 +128,9 @@ func TestGivingUpBodiesRemovesTheirMessagesInEveryState(t *testing.T) {
 func TestASplitWaitsForEvictedBodies(t *testing.T) {
 	l, segment := evictedTest(t, true)
 	id := segment.ID.Partition
-	require.False(t, l.machine.Splittable(id))
+	require.True(t, l.machine.Splittable(id, 10, 10_000))
+	require.False(t, l.machine.Splittable(id, 9, 10_000))
+	require.False(t, l.machine.Splittable(id, 10, 9_999))
 	settings, _ := l.machine.Settings(id)
 	settings.Version, settings.Partitions, settings.SplitFrom = 2, 2, []uint16{0}
 	l.apply(1, Command{Kind: KindConfigure, Settings: &settings})
@@ -155,4 +157,36 @@ func TestDueMessagesDoNotOvertakeABacklog(t *testing.T) {
 	l.apply(40, first.ReloadCommand(first.Records))
 	require.False(t, l.machine.NeedsReload(id, 0, false))
 	require.EqualValues(t, 1, l.receive(40).Messages[0].Seq)
+}
+
+// spilledLarge returns a queue whose 100 messages of 64 KiB are spilled, two in each segment.
+func spilledLarge(t *testing.T) *limitTest {
+	l := newLimitTest(t, false)
+	l.machine.Level = feature.EvictedBodies
+	for i := range 100 {
+		l.apply(1, Command{Kind: KindSend, Sends: []Send{{MessageID: [16]byte{byte(i)}, Body: make([]byte, 64<<10)}}})
+		if i == 1 {
+			l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: SegmentMessagesMax}})
+		}
+	}
+	return l
+}
+
+func TestSegmentsOfLargeMessagesAreReloadedTogether(t *testing.T) {
+	l, id := spilledLarge(t), PartitionID{Queue: 1}
+	first, _ := l.machine.NextReload(id)
+	early := l.machine.EarlyReloads(id)
+	require.Len(t, early, 14, "2 MiB with the first segment")
+
+	tooSoon := early[0].Command(early[0].Segment.Records)
+	require.Empty(t, l.apply(1, tooSoon).SpilledSeqs, "a segment does not overtake the first one")
+	for _, reload := range append([]PendingReload{first}, early...) {
+		require.Len(t, l.apply(1, reload.Command(reload.Segment.Records)).EvictedSeqs, 2)
+	}
+	checkIndexes(t, l.machine)
+}
+
+func TestAHeaderAllocatesNothingForItsBody(t *testing.T) {
+	header := content{evicted: &BodyRef{size: 64 << 10}}
+	require.Zero(t, testing.AllocsPerRun(10, header.detach))
 }

@@ -20,7 +20,7 @@ import (
 //
 // A split waits until no message of the partition is spilled, evicted or marked for a move. Until then the new
 // partition does not exist, receives return Misrouted, and nothing more is spilled or marked for a move. The metadata
-// service splits a partition only if it need not wait (Splittable), so such a wait is rare and short.
+// service splits a partition only if that wait is short (Splittable).
 
 // Layout says which partition of a queue has a key.
 type Layout struct {
@@ -235,10 +235,22 @@ func (p *partition) shareTasks() []TaskState {
 // second at most.
 const splitRowsMax = 1_000_000
 
-// Splittable reports whether a partition can be split at once.
-func (m *State) Splittable(id PartitionID) bool {
+// Splittable reports whether a partition can be split at once, or after a short wait for its messages on the disk. The
+// wait is short if the partition has at most so many messages and bytes, all of which must then be in memory.
+func (m *State) Splittable(id PartitionID, messagesMax int, bytesMax int64) bool {
 	p := m.partitions[id]
-	return p != nil && !p.splitPending() && !p.splitMustWait() && p.messages.Len()+p.dedup.entries.Len() <= splitRowsMax
+	if p == nil || p.splitPending() || p.moves.Len() > 0 {
+		return false
+	}
+	messages, bytes := p.messages.Len(), p.bytes
+	if p.spilled != nil {
+		messages += p.spilled.messages
+		bytes += p.spilled.bytes
+	}
+	if p.splitMustWait() && (messages > messagesMax || bytes > bytesMax) {
+		return false
+	}
+	return messages+p.dedup.entries.Len() <= splitRowsMax
 }
 
 func (p *partition) splitMustWait() bool {

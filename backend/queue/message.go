@@ -68,7 +68,10 @@ func (c *content) setBody(body, ofMessage, system []byte) {
 
 // detach copies the content's bytes to their own memory, one allocation of exactly their size.
 func (c *content) detach() {
-	data := make([]byte, 0, c.size())
+	var data []byte
+	if c.evicted == nil { // otherwise size counts bytes that are on the disk
+		data = make([]byte, 0, c.size())
+	}
 	own := func(b []byte) []byte {
 		from := len(data)
 		data = append(data, b...)

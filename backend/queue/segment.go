@@ -21,6 +21,8 @@ const (
 	// buffer. segmentSlackBytes is added to the estimate.
 	segmentSampleMessages = 8
 	segmentSlackBytes     = 8 << 10
+	// recordOverheadBytes is about what a record takes besides the body and the attributes.
+	recordOverheadBytes = 96
 )
 
 // SegmentID identifies a segment within a slot. It is never reused.
@@ -136,6 +138,17 @@ func compareSegments(a, b *segment) int { return cmp.Compare(a.position, b.posit
 // hasRoomFor reports whether a message fits into the segment, which may have limit messages.
 func (r *segment) hasRoomFor(m *message, limit int) bool {
 	return r.messages == 0 || r.messages < limit && len(r.records)+m.content.size() <= segmentBytesMax
+}
+
+// recordBytesOf returns about how many bytes the records of some messages take.
+func recordBytesOf(messages []message) int {
+	bytes := len(messages) * recordOverheadBytes
+	for i := range messages {
+		if content := messages[i].content; content.evicted == nil {
+			bytes += content.size()
+		}
+	}
+	return bytes
 }
 
 // add adds a message behind the others. It does not change the records that a snapshot may share.

@@ -107,20 +107,27 @@ func findAGroupBeside(t *testing.T, ids int64) {
 	})
 }
 
-func TestOldBodiesLeaveAPlentifulMemory(t *testing.T) {
-	withMemory(t, 8<<30, func(t *testing.T, w *shortage) {
-		upgrade(w)
-		w.create(1, queue.Settings{})
-		used := func(after time.Duration) int64 {
-			time.Sleep(after)
-			w.server.CheckMemory()
-			return w.server.budget.Used() >> 20
-		}
-		w.fill(1, 64, 64<<10, queue.Send{})
-		require.EqualValues(t, 4, used(50*time.Second))
-		w.fill(1, 16, 64<<10, queue.Send{})
-		require.EqualValues(t, 1, used(30*time.Second), "young bodies stay")
-		require.Zero(t, used(time.Minute))
-		require.Equal(t, 80, w.drain(1))
-	})
+func TestWaitingMessagesTakeLittleMemoryHoweverMuchIsFree(t *testing.T) {
+	for _, limit := range []int64{8 << 30, 0} {
+		withMemory(t, limit, func(t *testing.T, w *shortage) {
+			upgrade(w)
+			usedMiB := func() int64 {
+				time.Sleep(5 * time.Second)
+				w.server.CheckMemory()
+				return w.server.budget.Used() >> 20
+			}
+			w.create(1, queue.Settings{})
+			w.create(2, queue.Settings{})
+			require.Equal(t, 16, w.fill(2, 16, 64<<10, queue.Send{}))
+			require.Equal(t, 128, w.fill(1, 128, 64<<10, queue.Send{}))
+			require.EqualValues(t, 9, usedMiB(), "a short burst needs no disk")
+
+			require.Equal(t, 512, w.fill(1, 512, 64<<10, queue.Send{}), "no send is rejected")
+			require.LessOrEqual(t, usedMiB(), int64(budget.WaitingBytes>>20))
+			small := w.server.budget.Largest(budget.InMemory, 2)[1]
+			require.Equal(t, []int64{2, 1}, []int64{int64(small.Queue), small.Memory >> 20}, "the small queue stays in memory")
+			require.Equal(t, 640, w.drain(1))
+			require.Equal(t, 16, w.drain(2))
+		})
+	}
 }

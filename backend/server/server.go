@@ -76,12 +76,11 @@ type Server struct {
 
 // Config holds a backend host's limits.
 type Config struct {
-	// MaxStateBytes limits the memory for the messages of all slots together. Above half of it, long backlogs are spilled
-	// to the disk. Package budget says what else happens near the limit. 0 means no limit. Default 8 GiB.
+	// MaxStateBytes limits the memory for the messages of all slots together. Backlogs wait on the disk whatever
+	// it is. Package budget says what happens near the limit. 0 means no limit. Default 8 GiB.
 	MaxStateBytes int64
 	// Backlog configures when else messages are spilled. New sets its view of memory. Default 65,536 resident messages,
-	// segments of 512, and files of 64 MiB. With this default or more, the limit on resident messages applies only once
-	// memory is not plentiful (budget.Load.Plentiful).
+	// segments of 512, and files of 64 MiB.
 	Backlog slot.Backlog
 	// Replication holds the settings that all slots share: HostID, timeouts and limits. The rest is set for each
 	// slot. Rejoin says that the host's data folder replaces a lost one. The host then rejoins every slot of which
@@ -113,7 +112,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 		unnamed: make(map[uint32]time.Time), logLimiter: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
 		budget: budget.New(cfg.MaxStateBytes), reads: newReads(),
 	}
-	s.cfg.Backlog.Budget, s.cfg.Backlog.Bursts = s.budget, cfg.Backlog.ResidentMax >= residentMax
+	s.cfg.Backlog.Budget = s.budget
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
 	s.tasks.Go("watch queues", s.watchQueues)
 	s.caps, s.shortages.heard = caps.New(host, s.measureStored), map[string]heardShortage{}

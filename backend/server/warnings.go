@@ -7,6 +7,7 @@ import (
 
 	"chasqui/backend/budget"
 	"chasqui/backend/caps"
+	"chasqui/backend/history"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
@@ -61,7 +62,20 @@ func (s *Server) measure() (reloadsWait bool) {
 	for _, slot := range s.slots {
 		reloadsWait = slot.FollowBudget() || reloadsWait
 	}
+	s.divideHistory()
 	return reloadsWait
+}
+
+// divideHistory gives each slot a fair share of the pages for histories. The caller holds mu.
+func (s *Server) divideHistory() {
+	var sizes []int64
+	for _, slot := range s.slots {
+		sizes = append(sizes, int64(slot.HistoryPages()))
+	}
+	share := budget.FairShare(sizes, history.PagesMax)
+	for _, slot := range s.slots {
+		slot.LimitHistory(int(share))
+	}
 }
 
 func (s *Server) describeMemory(effect string) string {

@@ -145,7 +145,7 @@ func (s *Slot) Replica() *replication.Replica { return s.replica }
 const sizeInterval = 100 * time.Millisecond
 
 // computeSize updates the sizes and the budget, and wakes the task that spills messages if a backlog is long or
-// memory is short. It returns the number of partitions, which determines its cost.
+// memory is crowded. It returns the number of partitions, which determines its cost.
 func (s *Slot) computeSize() (partitions int) {
 	totals := s.state.Totals()
 	s.sizeStale, s.unmeasured, s.longest = false, 0, totals.Longest
@@ -153,7 +153,7 @@ func (s *Slot) computeSize() (partitions int) {
 	s.source.Report(totals.Memory, s.holdings)
 	s.source.ReportUnwritten(s.unwritten())
 	s.snapshotBytes.Store(totals.Encoded)
-	if s.limits.shouldSpill(totals.Longest) || s.limits.Budget.Load().Short() {
+	if totals.Longest > s.limits.ResidentMax || s.limits.Budget.Load().Crowded() {
 		signal(s.backlog.spillWake)
 	}
 	return totals.Partitions

@@ -265,7 +265,7 @@ func (s *Slot) migrantState(m backend.Migration) queue.MigrantState {
 }
 
 // Refresh tells a partition of this slot the latest settings of its queue, whose name is given, and reports whether it
-// can be split at once after that.
+// can be split after that.
 func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) (splittable bool, err error) {
 	where, err := s.migrator.Locate(ctx, id, account, name)
 	if err != nil {
@@ -279,7 +279,7 @@ func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.state.Splittable(id), nil
+	return s.state.Splittable(id, s.limits.ResidentMax, s.limits.Budget.Load().SplitBytesMax()), nil
 }
 
 // prepareExport tells a partition the latest settings, which makes one that was never used, and announces it to the

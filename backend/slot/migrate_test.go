@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -204,7 +205,7 @@ func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startLimited(t, nil, 8<<30)
-		s.limits.Bursts = true
+		s.limits.ResidentMax = math.MaxInt32
 		time.Sleep(time.Minute) // the level rises
 		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
@@ -214,7 +215,7 @@ func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.
 		for range restMax/len(body) + 8 {
 			s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: body}}})
 		}
-		s.storingBytes.Add(waitingMax / 2)
+		s.storingBytes.Add(s.limits.Budget.Load().UnwrittenMax() / 2)
 		d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
 		time.Sleep(10 * time.Second)
 		s.storingBytes.Store(0)

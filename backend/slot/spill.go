@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 
-	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node"
 )
@@ -38,7 +37,7 @@ func (s *Slot) planned(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
 	keep := s.keep(id, nowMs, most.Messages, most.Bytes)
 	keep.SearchWaits = most.ForSearch
 	// A partition that has begun to spill goes on until a quarter is left.
-	return keep, limited || s.limits.shouldSpill(s.state.ResidentMessages(id)*4)
+	return keep, limited || s.state.ResidentMessages(id)*4 > s.limits.ResidentMax
 }
 
 // spillMessages frees memory until ctx ends.
@@ -74,33 +73,6 @@ func (s *Slot) relieve(ctx context.Context, rounds int,
 		}
 	}
 	return false, nil
-}
-
-// evictOldBodies moves bodies to the disk when they reach budget.BodyAge, until ctx ends. It pauses while a disk is
-// low, because a body takes its room twice until the next snapshot.
-func (s *Slot) evictOldBodies(ctx context.Context) {
-	mayEvict := func() bool { return s.replica.IsLeader() && len(s.replica.Disks().Low) == 0 && !s.HasWriteBacklog() }
-	for node.WaitAligned(ctx, s.host.Clock, sweepInterval) == nil {
-		if !mayEvict() {
-			continue
-		}
-		beforeMs := s.replica.NowMs() - budget.BodyAge.Milliseconds()
-		s.mu.Lock()
-		ids := s.state.WithOldBodies(beforeMs)
-		s.mu.Unlock()
-		for len(ids) > 0 && mayEvict() {
-			s.mu.Lock()
-			commands := s.state.EvictOld(ids[0], beforeMs, s.limits.SegmentMessages)
-			s.mu.Unlock()
-			evicted, err := s.proposeAll(ctx, commands)
-			if err != nil && ctx.Err() == nil {
-				s.host.Log.Warn("old bodies could not be evicted; trying again later", "slot", s.number, "error", err)
-			}
-			if evicted == 0 {
-				ids = ids[1:]
-			}
-		}
-	}
 }
 
 // repackBodies brings evicted bodies back into memory, for splits and to free sparse segments, until ctx ends.

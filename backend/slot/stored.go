@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
@@ -34,8 +35,8 @@ const (
 	// storedAtOnce is how many segments share a sync of the disk when they are set aside, and storedBytes how many
 	// bytes do otherwise.
 	storedAtOnce, storedBytes = 16, 3 << 20
-	// waitingMax is how many bytes of segments may wait to be stored, in all slots of a host.
-	waitingMax = 256 << 20
+	// storeLinger follows a sync, so that several segments share the next one. The log has their messages meanwhile.
+	storeLinger = 25 * time.Millisecond
 	// storeWaitMax is how long a log entry waits for segments to be stored, and storePoll the time between two looks.
 	storeWaitMax, storePoll = time.Minute, 2 * time.Millisecond
 	// sweepInterval is how often the space of old segments is freed.
@@ -111,6 +112,22 @@ func (s *Slot) storeClosed(ctx context.Context) {
 			}
 			s.mu.Unlock()
 		}
+		s.linger(ctx)
+	}
+}
+
+// linger waits for storeLinger, unless enough segments are closed or their memory is needed.
+func (s *Slot) linger(ctx context.Context) {
+	timer := s.host.Clock.NewTimer(storeLinger)
+	defer timer.Stop()
+	for s.closedBytes.Load() < storedBytes && !s.limits.Budget.Load().Short() {
+		select {
+		case <-s.storeWake:
+		case <-timer.C():
+			return
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
@@ -130,15 +147,16 @@ func (s *Slot) unwritten() int64 { return s.closedBytes.Load() + s.storingBytes.
 // checkWriteBacklog returns an error if too many segments wait to be stored. Their slots then take no more log entries,
 // because this host's disk is slower than those of the others, or full, and its memory would fill up.
 func (s *Slot) checkWriteBacklog() error {
-	if waiting := s.limits.Budget.Unwritten(); waiting > waitingMax && s.unwritten() > storedBytes {
+	waiting := s.limits.Budget.Unwritten()
+	if waiting > s.limits.Budget.Load().UnwrittenMax() && s.unwritten() > storedBytes {
 		return fmt.Errorf("%d MiB of messages wait for this host's disk", waiting>>20)
 	}
 	return nil
 }
 
-// awaitStore lets the disk catch up while the host is far above its limit. A host that replays its log cannot refuse
-// entries, and closes segments faster than it stores them. If the disk refuses them, entries go on, because only
-// deletes can then free memory.
+// awaitStore lets the disk catch up before the next entry is applied. A host that replays its log, or takes a burst,
+// closes segments faster than it stores them. If the disk refuses them, entries go on, because only deletes can then
+// free memory.
 func (s *Slot) awaitStore() {
 	storing := s.storingBytes.Load()
 	for range storeWaitMax / storePoll {
@@ -150,14 +168,17 @@ func (s *Slot) awaitStore() {
 	s.storeStalled.Store(true)
 }
 
-// mustStore reports whether segments wait for the disk while the host is far above its limit.
+// mustStore reports whether segments of this slot wait for the disk while the host has many such, or is far above its
+// limit.
 func (s *Slot) mustStore() bool {
-	return s.unwritten() > storedBytes && s.limits.Budget.Load().Overdrawn()
+	host := s.limits.Budget
+	return s.unwritten() > storedBytes && (host.Unwritten() > budget.WaitingBytes || host.Load().Overdrawn())
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.
 func (s *Slot) HasWriteBacklog() bool {
-	return s.unwritten() > waitingMax/4 || s.unwritten() > storedBytes && s.limits.Budget.Unwritten() > waitingMax/2
+	most := s.limits.Budget.Load().UnwrittenMax()
+	return s.unwritten() > most/4 || s.unwritten() > storedBytes && s.limits.Budget.Unwritten() > most/2
 }
 
 // put stores segments, unless the last room of the disk is needed for the log. A replay closes segments that are

@@ -116,7 +116,7 @@ func (cs *catalogService) maySplit(ctx context.Context, m *catalog.Migration) (r
 	case err != nil:
 		return fmt.Sprintf("partition %d of %s does not answer: %v", m.Partition, q.Name, err)
 	case !splittable:
-		return fmt.Sprintf("partition %d of %s has too many messages to be split, or some that are on the disk or on their "+
+		return fmt.Sprintf("partition %d of %s has too long a backlog to be split, or messages that are on their "+
 			"way to another queue", m.Partition, q.Name)
 	}
 	return ""
@@ -144,7 +144,7 @@ func (cs *catalogService) grownFrom(m *catalog.Migration) (q *catalog.Queue) {
 	return q
 }
 
-// refresh tells a partition the latest settings of its queue, and reports whether it can be split at once.
+// refresh tells a partition the latest settings of its queue, and reports whether it can be split.
 func (cs *catalogService) refresh(ctx context.Context, q *catalog.Queue,
 	partition uint16) (splittable bool, err error) {
 	address, err := cs.leaderOf(q.Slots[partition])
