@@ -97,8 +97,8 @@ type Config struct {
 
 	// SnapshotBytes is how much log may follow the newest snapshot before the next one is taken. If the state is larger
 	// than this, the state's size counts instead, so that snapshots at most double the bytes written. If the state is
-	// small, a quarter will do. With less, a host that starts again installs gigabytes of snapshots beside the others, and
-	// clients wait longer for the next leader. Default 256 MiB.
+	// small, a quarter will do. A restart reads and applies this log, and a follower that has missed more needs a
+	// snapshot. Default 64 MiB.
 	SnapshotBytes int64
 	// SnapshotEntries is the same bound in entries, because each entry takes some memory, and some time at a restart.
 	// A large state waits longer (Replica.logEntriesMax). Default 1,048,576.
@@ -154,7 +154,7 @@ func DefaultConfig() Config {
 		BatchOperationsMax: 4096,
 		Linger:             2 * time.Millisecond,
 		PendingBytesMax:    64 << 20,
-		SnapshotBytes:      256 << 20,
+		SnapshotBytes:      64 << 20,
 		SnapshotEntries:    1 << 20,
 		TrailingBytes:      32 << 20,
 		CheckInterval:      time.Second,

@@ -28,12 +28,25 @@ type raftLog struct {
 }
 
 func (l raftLog) GetLog(index uint64, log *raft.Log) error {
-	err := l.logStore.GetLog(index, log)
-	if log.Type == raft.LogCommand && len(log.Data) > readAheadEntryBytes &&
-		index > l.lastApplied.Load()+readAheadEntries {
-		log.Data = nil
+	if index > l.lastApplied.Load()+readAheadEntries {
+		entry, dataBytes, ok := l.describe(index)
+		if ok && raft.LogType(entry.Kind) == raft.LogCommand && dataBytes > readAheadEntryBytes {
+			*log = raft.Log{Index: index, Term: entry.Term, Type: raft.LogCommand}
+			return nil
+		}
 	}
-	return err
+	return l.logStore.GetLog(index, log)
+}
+
+// describe is get without a read of the disk. It returns false for an entry that GetLog would not find.
+func (s *logStore) describe(index uint64) (entry wal.Entry, dataBytes int, ok bool) {
+	if from := s.unknownFrom.Load(); from > 0 && index >= from {
+		return wal.Entry{}, 0, false
+	}
+	if entry, ok := s.getPending(index); ok {
+		return entry, len(entry.Data), true
+	}
+	return s.group.Describe(index)
 }
 
 // withData returns an entry with the data that raftLog has left out. It does not change log, which raft may keep.
@@ -50,6 +63,8 @@ func (s *logStore) withData(log *raft.Log) (*raft.Log, error) {
 	}
 	whole := *log
 	whole.Data = entry.Data
+	whole.Extensions = checksumExtension(entry.Checksum)
+	whole.AppendedAt = fromUnixNano(entry.AppendedAt)
 	return &whole, nil
 }
 

@@ -52,7 +52,7 @@ type Config struct {
 	// a quarter of the segment is a second bound, so that copying always gains room. A journal with more than twice
 	// MaxSegments, of which less than a quarter is live, ignores both bounds.
 	RelocateBytes int64
-	// CacheBytes bounds the data bytes of recent entries kept in memory, over all groups. Default 32 MiB. 0 keeps none.
+	// CacheBytes bounds the data bytes of recent entries kept in memory, over all groups. Default 4 MiB. 0 keeps none.
 	CacheBytes int64
 	// FrameBytes bounds the requests that one write gathers. A single larger entry is written alone. Default 4 MiB.
 	FrameBytes int
@@ -79,7 +79,7 @@ func DefaultConfig() Config {
 		SpareSegments:  1,
 		MaxSegments:    32,
 		RelocateBytes:  8 << 20,
-		CacheBytes:     32 << 20,
+		CacheBytes:     4 << 20,
 		FrameBytes:     4 << 20,
 		QueueDepth:     1024,
 		AsyncBytesMax:  8 << 20,

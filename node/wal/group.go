@@ -51,6 +51,17 @@ func (g *Group) ID() uint32 { return g.id }
 // any error of the disk does.
 func (g *Group) Get(index uint64) (Entry, error) { return g.journal.get(g.id, index) }
 
+// Describe returns the Index, Term and Kind of an entry, and the size of its data, without reading the disk. ok is
+// false if the group does not hold the entry.
+func (g *Group) Describe(index uint64) (entry Entry, dataBytes int, ok bool) {
+	g.view(func(s *groupState) {
+		if at, found := s.find(index); found && at.segment != 0 {
+			entry, dataBytes, ok = Entry{Index: index, Term: at.term, Kind: at.kind}, int(at.length), true
+		}
+	})
+	return entry, dataBytes, ok
+}
+
 // FirstIndex returns the index of the first entry, 0 when the group is empty.
 func (g *Group) FirstIndex() uint64 {
 	var first uint64

@@ -16,6 +16,9 @@ type position struct {
 	offset  uint32 // of the record in the segment
 	length  uint32 // bytes of data
 	end     int64  // data bytes of the group's entries up to and with this one, counted from an arbitrary start
+	// term and kind are those of the entry, so that Group.Describe need not read it.
+	term uint64
+	kind uint8
 }
 
 // groupState is what the journal knows of one group in memory.
@@ -76,6 +79,7 @@ func (x *index) group(id uint32) *groupState {
 // apply executes a record. An error means that the record cannot follow what came before.
 func (x *index) apply(r record, at position) error {
 	g := x.group(r.group)
+	at.term, at.kind = r.term, r.entryKind
 	switch r.kind {
 	case kindEntry:
 		return x.append(g, r, at)

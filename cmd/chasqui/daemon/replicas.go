@@ -28,7 +28,7 @@ type replicaFlags struct {
 
 // backlogFlags say what backend hosts keep in memory of long backlogs.
 type backlogFlags struct {
-	OpenMessages int `help:"Messages of each partition that may wait in memory. Further ones wait on the disk; from 65536 on, only if all messages fill 256 MiB, or an eighth of --max-memory." default:"65536"`
+	OpenMessages int `help:"Messages of each partition that may wait in memory. Further ones wait on the disk, and so do those beyond 16 MiB for all queues." default:"65536"`
 	RunMessages  int `help:"Messages of a backlog that are stored together." default:"512" hidden:""`
 	// OpenAhead is slot.Backlog.Ahead.
 	OpenAhead time.Duration `help:"Load delayed messages from the disk this long before they are due." default:"1m" hidden:""`
@@ -78,10 +78,17 @@ func (f *replicaFlags) Validate() error {
 	return nil
 }
 
+// The journal makes its groups compact their logs when it exceeds journalBytes, because a start reads all of it. It
+// needs journalSegmentsMin segments to recycle one while it writes others.
+const journalBytes, journalSegmentsMin = 256 << 20, 4
+
 // journalConfig returns the journal's configuration.
 func (f *replicaFlags) journalConfig() wal.Config {
 	cfg := wal.DefaultConfig()
 	cfg.SegmentBytes = f.SegmentBytes
+	if f.SegmentBytes > 0 { // the journal rejects other sizes
+		cfg.MaxSegments = min(cfg.MaxSegments, max(journalSegmentsMin, int(journalBytes/f.SegmentBytes)))
+	}
 	return cfg
 }
 
