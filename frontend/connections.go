@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/connlimit"
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/proxyheader"
@@ -196,6 +197,18 @@ func (c *connection) setBodyDeadline() {
 	}
 	// An error means that the connection is closed. The next read fails then too.
 	_ = c.Conn.SetReadDeadline(c.server.host.Clock.Now().Add(c.server.config.ReadTimeout))
+}
+
+// suspendReading must be called before the server lets a body wait. Until resume the client does not count as slow.
+func (c *connection) suspendReading() (resume func()) {
+	if c == nil {
+		return func() {}
+	}
+	c.permit.SetBusy(bulkhead.TurnWaitMax)
+	return func() {
+		c.beginStep()
+		c.setBodyDeadline()
+	}
 }
 
 // markRequestRead must be called when a whole request has arrived. It returns false if the connection was dropped

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -150,7 +151,7 @@ func TestUnfinishedBodiesAreDroppedWhenOthersNeedRoom(t *testing.T) {
 		s.Create("q")
 		begin := func(address string, size int) *user {
 			u := s.dial(address)
-			u.write(fmt.Sprintf(sendHeader, 4<<20))
+			u.write(fmt.Sprintf(sendHeader, uploadBytesMin-1)) // larger bodies would take turns
 			u.write(strings.Repeat("a", size))
 			return u
 		}
@@ -185,6 +186,45 @@ func TestUnfinishedBodiesAreDroppedWhenOthersNeedRoom(t *testing.T) {
 		arriving, accepted = s.conns.Held()
 		require.Zero(t, arriving+accepted)
 		require.LessOrEqual(t, s.conns.Open(), 4)
+	})
+}
+
+// Each client sends its body in pieces, as over a network. All bodies together are ten times the memory.
+func TestManyLargeBodiesTakeTurnsInsteadOfDroppingEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, func(c *Config) { c.MaxHeldBytes = 1 << 20 })
+		s.Create("q")
+		const clients, pieces = 50, 4
+		body := fmt.Sprintf(`{"QueueUrl":"%s/q","MessageBody":"%s"}`, testAccount, strings.Repeat("a", 200_000))
+		statuses := make(chan int, clients)
+		for range clients {
+			u := s.dial("10.0.0.1")
+			go func() {
+				_, _ = fmt.Fprintf(u, sendHeader, len(body)) // the status tells of a failure
+				for piece := range slices.Chunk([]byte(body), len(body)/pieces) {
+					time.Sleep(time.Millisecond)
+					_, _ = u.Write(piece)
+				}
+				statuses <- u.answer()
+			}()
+		}
+		for range clients {
+			require.Equal(t, 200, <-statuses)
+		}
+	})
+}
+
+func TestBodiesThatNeverArriveDelayOtherAddressesOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t, func(c *Config) { c.MaxHeldBytes = 1 << 20 })
+		s.Create("q")
+		for range 100 {
+			s.dial("10.0.0.1").write(fmt.Sprintf(sendHeader, 1<<20))
+		}
+		synctest.Wait()
+		began := time.Now()
+		require.Equal(t, 200, s.dial("10.0.0.2").sends(200_000))
+		require.LessOrEqual(t, time.Since(began), 2*time.Second)
 	})
 }
 

@@ -239,6 +239,9 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		size = protocol.BodyBytesMax + 1
 	}
 	conn := connectionOf(r)
+	if s.awaitUpload(c, r, conn) != nil {
+		return nil, errOverloaded
+	}
 	pieces, have, err := s.buffers.read(r.Body, size)
 	switch {
 	case !conn.markRequestRead(): // the connection was evicted to free resources
@@ -256,6 +259,21 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		return nil, errOverloaded
 	}
 	return body, nil
+}
+
+// uploadBytesMin is the size from which a body waits in the kernel until there is memory for all of it.
+const uploadBytesMin = 128 << 10
+
+// awaitUpload lets large bodies take turns at being read. If hundreds were read at once, their first halves would fill
+// Config.MaxHeldBytes, and all would be dropped before one is complete. A slow client soon loses its turn.
+func (s *Server) awaitUpload(c *caller, r *http.Request, conn *connection) error {
+	if r.ContentLength < uploadBytesMin {
+		return nil
+	}
+	resume := conn.suspendReading()
+	defer resume()
+	names := func() (_, _, _ string) { return c.address(), c.claimedKeyID, r.URL.Path }
+	return s.uploads.Pass(r.Context(), int(r.ContentLength), names)
 }
 
 // guessedBytesMax is more than the URL of a queue has.

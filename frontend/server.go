@@ -99,6 +99,7 @@ type Server struct {
 	conns        *connlimit.Limiter
 	largeAnswers largeAnswers
 	turnstile    *bulkhead.Turnstile
+	uploads      *bulkhead.Turnstile // see awaitUpload
 	admission    admission
 	logged       logLimiters
 	numbers      requestMetrics
@@ -145,6 +146,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
 	s.turnstile = bulkhead.NewTurnstile(host.Clock)
+	s.uploads = bulkhead.NewTurnstileFor(host.Clock, int(config.MaxHeldBytes/2))
 	s.reach.WrongKeyring = func() bool { return s.identities != nil && s.identities.WrongKeyring() }
 	s.conns.BytesMax = config.MaxHeldBytes
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The connections themselves

@@ -24,7 +24,7 @@ const (
 	// of a frontend, because a command that waits here misses the slot's next log entry.
 	slotPermitsMax = 4096
 	// slotAcquireTimeout is how long a request waits for a permit, and a large call for its window before that. With
-	// turnWaitMax and callTimeout, these waits stay below the 30 s after which the first SDKs give up.
+	// TurnWaitMax and callTimeout, these waits stay below the 30 s after which the first SDKs give up.
 	slotAcquireTimeout = 2 * time.Second
 	// A client that cancels after lateCancelAfter has waited too long. Earlier cancellations have other causes.
 	lateCancelAfter = 200 * time.Millisecond

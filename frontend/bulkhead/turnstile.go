@@ -15,8 +15,8 @@ const (
 	turnBytes = 1 << 20
 	// A request that waits for a slow or dead slot loses its turn after turnFactor times the fastest recent request.
 	turnFactor, turnMin, turnMax = 8, 50 * time.Millisecond, time.Second
-	// turnWaitMax is below the timeouts of SDKs.
-	turnWaitMax = 20 * time.Second
+	// TurnWaitMax is below the timeouts of SDKs.
+	TurnWaitMax = 20 * time.Second
 )
 
 // cores follows the limit of a container. It is read at the start, because an idle process lowers GOMAXPROCS.
@@ -34,8 +34,11 @@ type Turnstile struct {
 }
 
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
-func NewTurnstile(clock node.Clock) *Turnstile {
-	t := &Turnstile{bytes: fairQueue{clock: clock, capacity: turnBytes * cores, flowMax: math.MaxInt}}
+func NewTurnstile(clock node.Clock) *Turnstile { return NewTurnstileFor(clock, turnBytes*cores) }
+
+// NewTurnstileFor returns a Turnstile at which requests with so many bytes have their turn at the same time.
+func NewTurnstileFor(clock node.Clock, bytes int) *Turnstile {
+	t := &Turnstile{bytes: fairQueue{clock: clock, capacity: bytes, flowMax: math.MaxInt}}
 	t.turn.Store(int64(turnMax))
 	return t
 }
@@ -47,7 +50,7 @@ func (t *Turnstile) Pass(ctx context.Context, bytes int, names func() (address, 
 		return nil
 	}
 	address, key, queue := names()
-	waiting, cancel := context.WithTimeoutCause(ctx, turnWaitMax, ErrFull)
+	waiting, cancel := context.WithTimeoutCause(ctx, TurnWaitMax, ErrFull)
 	defer cancel()
 	granted, err := t.bytes.acquire(waiting, func() int { return bytes }, address, key, queue)
 	if err != nil {
