@@ -177,13 +177,25 @@ func (r *registration) register(ctx context.Context) {
 		}
 		latest := v.processes[h.info.Host.ID]
 		begun = begun || standing == metadata.RegistrationPending
-		grown = grown || latest != nil && latest.Reached < h.info.Reached
+		grown = grown || latest != nil && h.info.Reached > latest.Reached+s.framesOfNote(h.info.Host.ID)
 		processes = append(processes, *processOf(&h.info))
 	}
 	if begun || grown && now.Sub(r.noted) >= reachedInterval {
 		r.noted = now
 		s.note(ctx, processes)
 	}
+}
+
+// framesOfNote returns how many frames the recording of the journal positions adds to the journal of a host. A host
+// that runs all roles has the catalog in the same journal, and writes the entry and later its commit index. If these
+// frames were recorded too, an idle host would write forever.
+func (s *Server) framesOfNote(hostID string) uint64 {
+	members := s.replica.Status().Configuration
+	isHost := func(name replicas.MemberName) bool { return name.HostID() == hostID }
+	if slices.ContainsFunc(members.Voters, isHost) || slices.ContainsFunc(members.Learners, isHost) {
+		return 2
+	}
+	return 0
 }
 
 // mustWait reports whether a new process must not take the place of the registered process, because that one may
