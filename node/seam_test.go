@@ -28,7 +28,7 @@ var open = []string{
 	"node/real", "node/virtual", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "chaos", "examples",
 	"frontend/frontendtest", "frontend/services/servicetest", // only tests import them
 	"cmd/chasqui/examiner", "cmd/chasqui/testrun", // run the tests of users
-	"cmd/chasqui/cpu/cores.go", "cmd/chasqui/cpu/sweep.go", // look after the scheduler of a real process
+	"cmd/chasqui/cpu/cores.go", "cmd/chasqui/cpu/sweep.go", "cmd/chasqui/cpu/heap.go", // tune the Go runtime
 }
 
 // exceptions are the single uses allowed elsewhere, by file and what is used, each with its reason. One that is not

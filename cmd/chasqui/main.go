@@ -37,9 +37,8 @@ type exitCode = cli.Reported
 // exitDamaged has the name under which testdata/released.txt records the code.
 const exitDamaged = cli.ExitDamaged
 
-// gcPercent lets the heap grow to three times what is in use before it is collected: the processes make much
-// short-lived garbage and keep little, and collecting it at every doubling costs a fifth of the throughput. Five times
-// is no faster. GOGC overrides it; a backend host's --max-memory bounds it.
+// gcPercent lets the heap of a command grow to three times what is in use before it is collected, because it makes much
+// short-lived garbage and keeps little. GOGC overrides it. A server adapts it to its heap (cpu.FitHeap).
 const gcPercent = 200
 
 // beforeServing prepares the process for a command that runs a server, before anything is read that can be read only

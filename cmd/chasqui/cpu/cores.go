@@ -1,4 +1,5 @@
-// Package cpu measures the processor time of this process, and tunes the Go runtime to use less of it.
+// Package cpu measures the processor time of this process, and tunes the Go runtime to use less of it, and
+// less memory.
 package cpu
 
 import (
@@ -33,6 +34,13 @@ func FitCores(tasks *node.Tasks) {
 	}
 	if runtime.GOARCH != "wasm" { // which has no sockets to look at
 		tasks.Go("poll during sweeps", pollDuringSweeps)
+	}
+}
+
+// FitHeap keeps the heap close to what is in use, unless GOGC is set. WebAssembly cannot return memory.
+func FitHeap(tasks *node.Tasks) {
+	if os.Getenv("GOGC") == "" && runtime.GOARCH != "wasm" {
+		tasks.Go("fit heap", fitHeap)
 	}
 }
 

@@ -18,9 +18,8 @@ func HelpVariables() kong.Vars {
 		"firstAdmin": "Address of " + paths + " of the first frontend; chasqui status shows the others.",
 		"admin": "Address of /livez, /readyz, /servingz, /metrics, /metrics/queues and, for this machine only, " +
 			"/debug/pprof/; off if empty. Keep it in your own network.",
-		"maxMemory": "Memory for messages, such as 4GiB; a bare number is of MiB, and 0 is no limit. " +
-			"Long backlogs go to the disk when half is used, and the largest " +
-			"queues refuse sends near the limit. Default: half of the machine's or container's memory beyond" +
-			" 768 MiB, 8192 at most.",
+		"maxMemory": "Limit for the messages that cannot wait on the disk, such as 4GiB; a bare number is of MiB, and 0 is " +
+			"no limit. The largest queues reject sends near it. Default: half of the machine's or container's memory beyond " +
+			"768 MiB, but at least a quarter of it, and at most 8GiB.",
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -46,18 +45,6 @@ func (c *BackendCommand) Validate() error {
 	return cmp.Or(validateMaxMemory(c.MaxMemory), c.backlogFlags.Validate(), c.replicaFlags.Validate())
 }
 
-// memoryMiBMax keeps the limits that follow from --max-memory within an int64 of bytes.
-const memoryMiBMax = 1 << 42
-
-// validateMaxMemory rejects a --max-memory that is no amount of memory. mib is nil if the flag is not given.
-func validateMaxMemory(mib *int64) error {
-	if mib != nil && (*mib < 0 || *mib > memoryMiBMax) {
-		return fmt.Errorf("--max-memory %d: give a size such as 4GiB, or 0 for no limit. A number without a unit counts MiB",
-			*mib)
-	}
-	return nil
-}
-
 // Help is shown by chasqui backend --help.
 func (*BackendCommand) Help() string {
 	return `A backend host registers with the metadata hosts, which give it replicas of slots.
@@ -71,16 +58,6 @@ messages. Never start a host on a copy of a folder.
 Example:
 
     chasqui backend --id backend-1 --listen 10.0.0.11:9360 --data /var/lib/chasqui/backend-1 --metadata 10.0.0.1:9351,10.0.0.2:9351,10.0.0.3:9351 --pins /etc/chasqui/pins`
-}
-
-// usualMemory returns the --max-memory of a machine in MiB. The garbage beside the messages takes half as much again.
-func usualMemory(host node.Host) int64 {
-	const most = 8192
-	if host.MemoryMax == 0 {
-		return most
-	}
-	const others = 768 // for what is no message
-	return min(most, max(1, (host.MemoryMax>>20-others)/2))
 }
 
 // Run runs a backend host until it is told to stop.
@@ -113,9 +90,6 @@ func (c *BackendCommand) open(g *cli.Global) (*process, error) {
 	return p, nil
 }
 
-// memoryReserve is for what is not messages: the journal's cache, batches on their way, buffers.
-const memoryReserve = 512 << 20
-
 // start starts the role of a backend host. slots counts the slots that it runs.
 func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 	self := catalog.Host{ID: c.ID, Address: c.Advertise, Zone: c.Zone}
@@ -141,19 +115,8 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		return nil, err
 	}
 	limits := server.DefaultConfig()
-	memory := usualMemory(p.host)
-	if c.MaxMemory != nil {
-		memory = *c.MaxMemory
-	}
-	if machine := p.host.MemoryMax >> 20; machine > 0 && memory > machine {
-		p.host.Log.Warn("--max-memory is above the memory of this machine, so the kernel may kill the host before it "+
-			"throttles senders. A number without a unit counts MiB", "max_memory_mib", memory, "machine_mib", machine)
-	}
-	limits.MaxStateBytes = memory << 20
-	if memory > 0 {
-		// Messages may fill MaxMemory; the garbage beside them may take half as much again.
-		debug.SetMemoryLimit(limits.MaxStateBytes/2*3 + memoryReserve)
-	}
+	limits.MaxStateBytes = messageMemory(p.host, c.MaxMemory)
+	limitHeap(heapLimit(p.host.MemoryMax, limits.MaxStateBytes))
 	limits.ApplyLog = c.ApplyLog
 	if c.backlogFlags != (backlogFlags{}) {
 		limits.Backlog.ResidentMax, limits.Backlog.SegmentMessages, limits.Backlog.Ahead = c.OpenMessages, c.RunMessages,

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"io"
-	"math"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,9 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/node"
 	"chasqui/node/level"
-	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 )
 
@@ -107,20 +104,4 @@ func TestABackendHostIsNotReadyBeforeItIsAccepted(t *testing.T) {
 	require.Equal(t, "b: waits to be accepted by the metadata service\n", text)
 	status, _ = get("/metrics/queues")
 	require.Equal(t, http.StatusOK, status)
-}
-
-func TestALimitAboveTheMemoryOfTheMachineGetsAWarning(t *testing.T) {
-	for limit, warns := range map[string]bool{"2147483648": true, "5GiB": true, "4GiB": false, "0": false} {
-		command := parseFlags[BackendCommand](t, "--id=b", "--data="+t.TempDir(), "--listen=127.0.0.1:0",
-			"--metadata=127.0.0.1:1", "--plain-cluster", "--segment-bytes=4MiB", "--max-memory="+limit)
-		var log nodetest.Output
-		machine := &cli.Machine{Adapt: func(host *node.Host) { host.MemoryMax = 4 << 30 }}
-		p, err := command.open(&cli.Global{Stdout: io.Discard, Stderr: &log, Machine: machine})
-		require.NoError(t, err)
-		p.stop()
-		require.Equal(t, warns, strings.Contains(log.String(), "--max-memory is above the memory"), limit)
-	}
-	for _, mib := range []int64{-1, math.MaxInt64 >> 20} {
-		require.ErrorContains(t, validateMaxMemory(&mib), "give a size such as 4GiB")
-	}
 }

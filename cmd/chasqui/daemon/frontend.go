@@ -105,6 +105,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	p.drainWait.Store(int64(c.DrainWait))
 	cfg := frontend.DefaultConfig()
 	c.configure(&cfg)
+	cfg.MaxHeldBytes = heldBytes(p.host.MemoryMax, cfg.MaxHeldBytes)
 	cfg.RequestTimeout = c.RequestTimeout
 	if cfg.TrustedProxies, err = c.trusted(); err != nil {
 		return "", err

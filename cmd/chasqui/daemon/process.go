@@ -295,7 +295,7 @@ func (p *process) close(part string, f func() error) {
 }
 
 // untilSignal returns a context that ends when this process of the operating system is told to stop. Until then the
-// process fits its cores.
+// process fits its cores and its heap.
 func untilSignal(machine *cli.Machine) (ctx context.Context, release func()) {
 	if machine != nil {
 		return machine.UntilStop()
@@ -303,6 +303,7 @@ func untilSignal(machine *cli.Machine) (ctx context.Context, release func()) {
 	ctx, stop := cli.UntilSignal()
 	tasks := node.NewTasks(ctx)
 	cpu.FitCores(tasks)
+	cpu.FitHeap(tasks)
 	return ctx, func() {
 		tasks.Stop()
 		stop()

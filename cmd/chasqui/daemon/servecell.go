@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"slices"
+	"time"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/metadata"
@@ -42,13 +43,16 @@ func (m *allRoles) startManager() error {
 	return manager.start(m.global, m.process.as(managerHost))
 }
 
+// cellPause is the time between two requests whether a cell is founded.
+const cellPause = 250 * time.Millisecond
+
 // awaitCell returns once this host's cell is founded. Until then a further cell takes no queues, and cannot grow.
 func (m *allRoles) awaitCell(ctx context.Context) error {
 	for m.plan.Cell != "" {
 		if founded, err := m.cellIsFounded(ctx); founded || err != nil {
 			return err
 		}
-		if err := node.Wait(ctx, m.process.host.Clock, readyPause); err != nil {
+		if err := node.Wait(ctx, m.process.host.Clock, cellPause); err != nil {
 			return err
 		}
 	}

@@ -55,8 +55,8 @@ func (m *allRoles) lastRole() string {
 	return balancerHost
 }
 
-// readyPause is the time between two looks whether all roles are well.
-const readyPause = 250 * time.Millisecond
+// readyPause is the time between two checks whether all roles are well. It adds to the time of a start.
+const readyPause = 50 * time.Millisecond
 
 // tell says how to use the cluster as soon as it works. Commands on this machine then find it by themselves.
 func (m *allRoles) tell(ctx context.Context) error {

@@ -1,0 +1,76 @@
+package cpu
+
+import (
+	"context"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+// GOGC gives garbage a fixed multiple of the live heap. A server makes much garbage and keeps little, so a multiple
+// that is fast with a small heap wastes gigabytes with a large one. This file gives garbage a fixed amount instead.
+
+const (
+	// The heap may grow by garbageBytes between two collections, or by garbagePercentMin of the live heap if that is
+	// more. Half of garbageBytes would cost 4 to 13 % more CPU time.
+	garbageBytes      = 32 << 20
+	garbagePercentMin = 50
+	// garbagePercentMax bounds the growth of a tiny heap. The runtime multiplies its minimum of 4 MiB by it.
+	garbagePercentMax = 400
+
+	// A process is quiet if it allocates less than quietBytes in quietTime. That allows for an idle host of a cluster. A
+	// quiet process returns its free memory after each releaseBytes. A busy one would pay for that with page faults.
+	quietTime    = 2 * time.Second
+	quietBytes   = 4 << 20
+	releaseBytes = 8 << 20
+)
+
+// fitHeap sets the room for garbage after each collection, and returns free memory to the operating system after a
+// burst, until ctx ends.
+func fitHeap(ctx context.Context) {
+	ticks := time.NewTicker(quietTime)
+	defer ticks.Stop()
+	var percent int
+	var releases releaser
+	for collected := sweeps(ctx); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-collected:
+			next := garbagePercent(readBytes("/gc/heap/live:bytes"))
+			if change := max(next-percent, percent-next); change > percent/10 { // each change stops the world
+				percent = next
+				debug.SetGCPercent(percent)
+			}
+		case <-ticks.C:
+			if releases.isDue(readBytes("/gc/heap/allocs:bytes")) {
+				debug.FreeOSMemory()
+			}
+		}
+	}
+}
+
+func readBytes(metric string) int64 {
+	samples := []metrics.Sample{{Name: metric}}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64())
+}
+
+// garbagePercent returns the GOGC for a live heap of so many bytes.
+func garbagePercent(liveBytes int64) int {
+	return int(min(max(100*garbageBytes/max(1, liveBytes), garbagePercentMin), garbagePercentMax))
+}
+
+// releaser decides when free memory is returned. Its fields are totals of allocated bytes.
+type releaser struct{ atLastTick, atLastRelease int64 }
+
+// isDue must be called once per quietTime, with the bytes that the process has allocated since its start.
+func (r *releaser) isDue(allocated int64) bool {
+	quiet := allocated-r.atLastTick < quietBytes
+	r.atLastTick = allocated
+	if !quiet || allocated-r.atLastRelease < releaseBytes {
+		return false
+	}
+	r.atLastRelease = allocated
+	return true
+}

@@ -1,0 +1,31 @@
+package cpu
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestGarbageGetsAFixedAmountUntilTheHeapIsLarge(t *testing.T) {
+	for liveMiB, percent := range map[int64]int{0: 400, 4: 400, 16: 200, 32: 100, 64: 50, 4096: 50} {
+		require.Equal(t, percent, garbagePercent(liveMiB<<20), liveMiB)
+	}
+}
+
+func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
+	var r releaser
+	var allocated int64
+	releases := func(ticks int, mibPerTick int64) (n int) {
+		for range ticks {
+			allocated += mibPerTick << 20
+			if r.isDue(allocated) {
+				n++
+			}
+		}
+		return n
+	}
+	require.Zero(t, releases(100, 10), "a moderate load would pay with page faults")
+	require.Equal(t, 1, releases(1, 2), "as soon as the load has ended")
+	require.Zero(t, releases(100, 0))
+	require.Equal(t, 25, releases(100, 2), "an idle host of a cluster")
+}
