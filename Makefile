@@ -29,7 +29,7 @@ GO_BUILD := go build $(if $(SHARED_FLAGS),-ldflags=-w)
 UNOPTIMIZED := -N -l -dwarf=false
 
 .DEFAULT_GOAL := help
-.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
+.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare footprint growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -227,7 +227,11 @@ compare: build bin/bench ## measure this version and another one in turns: make 
 	@set -e; commit=$$(git rev-parse --short=8 "$(AGAINST)^{commit}"); old=bin/chasqui-$$commit; \
 	if [ ! -e $$old ]; then source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $$commit | tar -x -C "$$source"; \
 	out=$$(pwd)/$$old; (cd "$$source" && go build -buildvcs=false -o "$$out" ./cmd/chasqui); fi; \
-	$(call measure,bin/bench --costs bin/chasqui $$old,5)
+	$(call measure,bin/bench --costs bin/chasqui $$old,5); \
+	$(if $(ONLY),,bin/bench footprint bin/chasqui $$old)
+
+footprint: build bin/bench ## check memory, writes and restarts with default settings: ONLY=idle LARGE=1 CGROUP=/sys/fs/cgroup
+	bin/bench footprint --only "$(ONLY)" $(if $(LARGE),--large) $(if $(CGROUP),--cgroup $(CGROUP))
 
 durations: ## measure the first build, the tests, make sim and the gate, here and at a release: AGAINST=COMMIT ONLY="build test"
 	.ci/durations "$(AGAINST)" $(ONLY)

@@ -63,6 +63,8 @@ type work struct {
 	// every is the time between two sends of a steady load, and duration how long it lasts. Without them, each client
 	// sends again when it has its answer.
 	every, duration time.Duration
+	// flow lets half of the clients send while the others receive.
+	flow bool
 	// atLeader connects all clients to the machine that leads the queue.
 	atLeader bool
 }
@@ -75,6 +77,8 @@ var works = []work{
 	{name: "one by one, 64 clients", clients: 64, batch: 1, messages: 20_000},
 	{name: "one by one, one client", clients: 1, batch: 1, messages: 5000},
 	{name: "64 KiB, one by one, 16 clients", clients: 16, batch: 1, messages: 4000, bodyBytes: 64 << 10},
+	{name: "a flow, batches of 10, 32 clients", clients: 32, batch: 10, messages: 50_000, flow: true},
+	{name: "a flow, unbatched, 64 clients", clients: 64, batch: 1, messages: 15_000, flow: true},
 	{name: "steady, 500 batches of 10 a second", clients: steadyReceivers + 63, batch: 10, every: time.Second / 500},
 	{name: "500 batches a second at the leader's machine", clients: steadyReceivers + 63, batch: 10,
 		every: time.Second / 500, atLeader: true},
@@ -281,6 +285,9 @@ func (w work) directions() []direction {
 	if w.every > 0 {
 		return []direction{{name: "send"}, {name: "from send to receive"}, {name: "a sync of the probe"}}
 	}
+	if w.flow {
+		return []direction{{name: "send, receive and delete"}}
+	}
 	all := []direction{{"send", w.messages, load.Send}}
 	if w.late > 0 {
 		all = append(all, direction{"send the last of", w.late, load.Send})
@@ -317,6 +324,9 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 	}
 	if w.every > 0 {
 		return w.doSteady(ctx, service, queue, clients, progress)
+	}
+	if w.flow {
+		return w.doFlow(ctx, service, clients, progress)
 	}
 	var all []figures
 	sent := 0

@@ -15,28 +15,40 @@ import (
 // The command is the path of its binary, after environment variables and before flags of "chasqui serve", such as
 // "GOMAXPROCS=1 bin/chasqui --slots=4".
 func Chasqui(command string) (System, error) {
-	o, words := procs.MachinesOptions{}, strings.Fields(command)
+	o, err := parseCommand(command)
+	if err != nil {
+		return System{}, err
+	}
+	return System{Name: command, Start: func(dir string) (Service, error) {
+		o.Dir, o.Logs = dir, dir
+		return startChasqui(o)
+	}}, nil
+}
+
+func parseCommand(command string) (o procs.MachinesOptions, err error) {
+	words := strings.Fields(command)
 	for len(words) > 0 && strings.Contains(words[0], "=") {
 		o.Env, words = append(o.Env, words[0]), words[1:]
 	}
 	if len(words) == 0 {
-		return System{}, errors.New("\"" + command + "\" names no binary")
+		return o, errors.New("\"" + command + "\" names no binary")
 	}
 	o.Binary, o.Flags = words[0], words[1:]
-	return System{Name: command, Start: func(dir string) (Service, error) {
-		o.Dir, o.Logs = dir, dir
-		machines, err := procs.StartMachines(o)
-		if err != nil {
-			return nil, err
-		}
-		key, err := machines.RootKey()
-		if err != nil {
-			machines.Stop()
-			return nil, err
-		}
-		sqs := &SQS{API: load.SQS{Endpoints: machines.Endpoints(), Key: load.Key{ID: key[0], Secret: key[1]}}}
-		return chasqui{SQS: sqs, Machines: machines}, nil
-	}}, nil
+	return o, nil
+}
+
+func startChasqui(o procs.MachinesOptions) (chasqui, error) {
+	machines, err := procs.StartMachines(o)
+	if err != nil {
+		return chasqui{}, err
+	}
+	key, err := machines.RootKey()
+	if err != nil {
+		machines.Stop()
+		return chasqui{}, err
+	}
+	sqs := &SQS{API: load.SQS{Endpoints: machines.Endpoints(), Key: load.Key{ID: key[0], Secret: key[1]}}}
+	return chasqui{SQS: sqs, Machines: machines}, nil
 }
 
 type chasqui struct {

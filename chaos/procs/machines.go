@@ -24,6 +24,10 @@ type MachinesOptions struct {
 	Logs   string   // folder for their logs, and for the contexts that they write
 	Flags  []string // further flags of "chasqui serve"
 	Env    []string // further environment variables, such as "GOMAXPROCS=1"
+	// Alone makes it one machine with --alone.
+	Alone bool
+	// Cgroups, unless it is nil, has the directory of a control group for each machine.
+	Cgroups []string
 }
 
 // Machines are three processes of "chasqui serve" that form a cluster. Each plays a machine, with a loopback address of
@@ -59,6 +63,9 @@ func PlanMachines(o MachinesOptions) (*Machines, error) {
 	if err := m.findPorts(); err != nil {
 		return nil, fmt.Errorf("find free ports: %w", err)
 	}
+	if o.Alone {
+		m.Names = m.Names[:1]
+	}
 	return m, nil
 }
 
@@ -77,6 +84,12 @@ func (m *Machines) findPorts() error {
 }
 
 func (m *Machines) found() error {
+	if m.options.Alone {
+		if err := m.Start(m.Names[0]); err != nil {
+			return err
+		}
+		return m.AwaitReady(m.Names[0])
+	}
 	token, err := m.run("host", "invite", "--found")
 	if err != nil {
 		return err
@@ -132,6 +145,9 @@ func (m *Machines) Internal() []string { return []string{net.JoinHostPort(m.Name
 
 // Start starts a machine, with further flags.
 func (m *Machines) Start(name string, flags ...string) error {
+	if m.options.Alone {
+		flags = append([]string{"--alone"}, flags...)
+	}
 	if !slices.Contains(flags, "--alone") {
 		flags = append([]string{"--hosts", strings.Join(m.Names, ",")}, flags...)
 	}
@@ -141,6 +157,11 @@ func (m *Machines) Start(name string, flags ...string) error {
 		"--admin", net.JoinHostPort(name, m.admin),
 	}, m.options.Flags, flags)
 	command := exec.Command(m.options.Binary, arguments...)
+	if m.options.Cgroups != nil { // the process must be in its group when it reads its limit
+		const enter = `echo $$ > "$0/cgroup.procs" && exec "$@"`
+		group := m.options.Cgroups[slices.Index(m.Names, name)]
+		command = exec.Command("sh", slices.Concat([]string{"-c", enter, group}, command.Args)...)
+	}
 	command.Env = m.environment(name)
 	started, err := Run(command, filepath.Join(m.options.Logs, name+".log"))
 	if err == nil {

@@ -91,6 +91,18 @@ func (r *recovery) Run() error {
 	return bench.MeasureRecovery(ctx, r.Options, r.Recovery, []bench.System{system}, os.Stdout)
 }
 
+type footprint struct {
+	Commands []string `arg:"" optional:"" name:"command" help:"Commands to measure. The first must meet the targets." default:"bin/chasqui"`
+	bench.Footprint
+}
+
+// Run measures memory, writes and restarts.
+func (f *footprint) Run() error {
+	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer release()
+	return bench.MeasureFootprint(ctx, f.Footprint, f.Commands, os.Stdout, os.Stderr)
+}
+
 func main() {
 	var c struct {
 		Run    run    `cmd:"" default:"withargs" help:"Measure one command, or several alternately. This is the default."`
@@ -100,6 +112,8 @@ func main() {
 
 		Backlogs backlogs `cmd:"" help:"Check that backlogs of all shapes wait on the disk, and harm no other queue."`
 		Recovery recovery `cmd:"" help:"Measure the time back to three whole copies after a failure."`
+
+		Footprint footprint `cmd:"" help:"Check the memory, writes and restarts of hosts with default settings."`
 	}
 	if err := kong.Parse(&c, kong.Name("bench"), kong.Description(description)).Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
