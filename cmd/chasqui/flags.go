@@ -125,9 +125,20 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 	}
 	line.Restarter.IfDiskFull(err)
 	if isServer(command) {
+		err = cli.AdviseOnPermissions(err, dataDirectory(ctx))
 		return unfit(err) // whose exit code says whether it may be started again
 	}
 	return withCode(err)
+}
+
+// dataDirectory returns the value of --data, or "" if the command has no such flag.
+func dataDirectory(ctx *kong.Context) string {
+	for _, flag := range ctx.Flags() {
+		if flag.Name == "data" {
+			return flag.Target.String()
+		}
+	}
+	return ""
 }
 
 // waitsForRoom reports whether a server has replicas, and can start again without repeating the tests of a user.
@@ -154,7 +165,7 @@ func unfit(err error) error {
 // misused gives a mistake in a command line or a variable the exit code for servers, if the command runs one.
 func misused(command *kong.Node, err error) error {
 	if isServer(command) {
-		return cli.Misconfigured("%w", err)
+		return cli.Misconfigured("%w", cli.AdviseOnPermissions(err, "")) // the file of --config may be unreadable
 	}
 	return err
 }

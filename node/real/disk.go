@@ -38,12 +38,12 @@ var _ node.Disk = (*disk)(nil)
 func openDisk(dir string, create bool) (*disk, error) {
 	if create {
 		if err := makeFolder(dir); err != nil {
-			return nil, fmt.Errorf("making the data folder: %w", err)
+			return nil, fmt.Errorf("making the data folder: %w", explainDenied(err, dir))
 		}
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return nil, fmt.Errorf("opening the data folder: %w", err)
+		return nil, fmt.Errorf("opening the data folder: %w", explainDenied(err, dir))
 	}
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
@@ -124,11 +124,15 @@ func (d *disk) Create(name string) (node.File, error) {
 // Open opens an existing file, and only for reading if this process may not write it. So a service can use a keyring in
 // /etc.
 func (d *disk) Open(name string) (node.File, error) {
-	file, err := d.open("open", name, os.O_RDWR)
-	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		return d.open("open", name, os.O_RDONLY)
+	writable, denied := d.open("open", name, os.O_RDWR)
+	if !isDenied(denied) {
+		return writable, denied
 	}
-	return file, err
+	f, err := d.openOnly(name)
+	if err != nil {
+		return nil, err
+	}
+	return &file{f: f, denied: denied}, nil
 }
 
 func (d *disk) open(op, name string, flags int) (node.File, error) {
@@ -141,7 +145,7 @@ func (d *disk) open(op, name string, flags int) (node.File, error) {
 		return err
 	})
 	if err != nil {
-		return nil, d.explainFull(err)
+		return nil, d.explainDenied(d.explainFull(err), name)
 	}
 	if flags&os.O_CREATE != 0 && d.claimed.Load() {
 		_ = keepInPlace(f) // the file works without the flag, and KeepInPlace reports the cause at the next start
@@ -157,7 +161,8 @@ func (d *disk) Rename(from, to string) error {
 	if err := inherit(d.root, from, to); err != nil {
 		return translate(err)
 	}
-	return translate(patiently(func() error { return d.root.Rename(from, to) }))
+	err := patiently(func() error { return d.root.Rename(from, to) })
+	return d.explainDenied(translate(err), filepath.Dir(to))
 }
 
 // Remove removes a file or an empty folder.
@@ -165,7 +170,8 @@ func (d *disk) Remove(name string) error {
 	if err := checkName("remove", name); err != nil {
 		return err
 	}
-	return translate(patiently(func() error { return d.root.Remove(name) }))
+	err := patiently(func() error { return d.root.Remove(name) })
+	return d.explainDenied(translate(err), filepath.Dir(name))
 }
 
 // MakeDir makes a folder and those above it.
@@ -173,7 +179,8 @@ func (d *disk) MakeDir(name string) error {
 	if err := checkName("makedir", name); err != nil {
 		return err
 	}
-	return d.explainFull(patiently(func() error { return d.root.MkdirAll(name, folderMode) }))
+	err := patiently(func() error { return d.root.MkdirAll(name, folderMode) })
+	return d.explainDenied(d.explainFull(err), name)
 }
 
 // List returns the names in a folder, sorted.
@@ -211,7 +218,7 @@ func (d *disk) openOnly(name string) (f *os.File, err error) {
 		f, err = d.root.Open(name)
 		return err
 	})
-	return f, err
+	return f, d.explainDenied(err, name)
 }
 
 // Free returns the bytes of the file system that a process without privileges can still write.
@@ -242,7 +249,7 @@ func (d *disk) Lock(name string) (io.Closer, error) {
 	}
 	f, err := d.root.OpenFile(name, os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
-		return nil, d.explainFull(err)
+		return nil, d.explainDenied(d.explainFull(err), name)
 	}
 	d.claimed.Store(true)
 	return d.lock(f, name)

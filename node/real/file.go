@@ -13,6 +13,8 @@ import (
 type file struct {
 	f      *os.File
 	direct direct
+	// denied is why the file is open only for reading, or nil. The system would blame a write on a bad file descriptor.
+	denied error
 }
 
 // ReadAt reads len(p) bytes at offset, or fewer with an error.
@@ -22,6 +24,9 @@ func (f *file) ReadAt(p []byte, offset int64) (int, error) {
 
 // WriteAt writes p at offset. With an error, some of p may have been written.
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
+	if f.denied != nil {
+		return 0, f.denied
+	}
 	n, err := f.direct.write(f.f, p, offset)
 	return n, translate(err)
 }
@@ -40,6 +45,9 @@ func (f *file) Size() (int64, error) {
 
 // Truncate sets the length. Added bytes are allocated in the fastest way that the file system has.
 func (f *file) Truncate(size int64) error {
+	if f.denied != nil {
+		return f.denied
+	}
 	now, err := f.Size()
 	if err != nil {
 		return err

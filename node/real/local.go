@@ -37,7 +37,7 @@ func listenLocally(path string) (net.Listener, error) {
 func listenAtFile(path string) (_ net.Listener, err error) {
 	folder, err := os.MkdirTemp(filepath.Dir(path), ".")
 	if err != nil {
-		return nil, fmt.Errorf("make a socket: %w", err)
+		return nil, fmt.Errorf("make a socket: %w", explainDenied(err, filepath.Dir(path)))
 	}
 	defer func() { err = errors.Join(err, os.Remove(folder)) }()
 	made := filepath.Join(folder, "s")

@@ -12,7 +12,7 @@ import (
 func ReadFile(path string, bytesMax int64) (content []byte, err error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, explainDenied(err, path)
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	content, err = io.ReadAll(io.LimitReader(file, bytesMax+1))

@@ -119,3 +119,6 @@ func IsStream(string) bool { return false }
 
 // FollowLinks returns the path: a simulated disk has no links.
 func FollowLinks(path string) string { return path }
+
+// AdviseOnPermissions returns the error unchanged, because a simulated machine has no users.
+func AdviseOnPermissions(err error, _ string) error { return err }

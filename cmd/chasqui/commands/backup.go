@@ -88,11 +88,11 @@ func (c *backupCommand) Run(g *cli.Global) error {
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
 			store, err := openPlace(ctx, g, c.To, forOneBackup, in.Say)
 			if err != nil {
-				return err
+				return cli.AdviseOnPermissions(err, c.To)
 			}
 			made, err := in.Take(ctx, store)
 			if clear(); err != nil {
-				return err
+				return cli.AdviseOnPermissions(err, c.To)
 			}
 			if isOnDiskOf(c.Data, c.To) {
 				fmt.Fprintln(g.Stderr, sameDiskWarning(c.To))
@@ -144,7 +144,7 @@ func (c *backupCommand) runDated(g *cli.Global) error {
 				return fmt.Errorf("%s: %w", c.To, err)
 			}
 			if err != nil {
-				return err
+				return cli.AdviseOnPermissions(err, c.To)
 			}
 			return c.showDated(g, done)
 		})

@@ -178,7 +178,7 @@ func (s *scheduler) attempt(ctx context.Context, use purpose,
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, cli.AdviseOnPermissions(err, s.to)
 	}
 	if done.Lost {
 		s.host.Log.Warn("an earlier backup has vanished, or can no longer be restored", "place", s.to)

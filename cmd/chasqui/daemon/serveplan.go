@@ -60,6 +60,11 @@ func (m *allRoles) checkPlan(host node.Host, directory *lifecycle.Directory) (er
 	if m.authority, err = m.check(m.global, m.endpoint()); err != nil {
 		return err
 	}
+	if m.ClientCA != "" { // the TLS proxy would report this only in its own log
+		if _, err := cli.ReadFile(m.global, m.ClientCA); err != nil {
+			return cli.Misconfigured("--client-ca: %w", err)
+		}
+	}
 	if m.plan.State.HasOnlyCopy() { // no other host would notice that this one has forgotten everything
 		if err := datadir.CheckJournalKept(host.Disk); err != nil {
 			return fmt.Errorf("data directory %s: %w", m.Data, err)
