@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/identity"
 	"chasqui/node/level/feature"
 )
 
@@ -83,9 +86,35 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 			if clear(); err != nil {
 				return err
 			}
+			c.provideRootKey(ctx, g, admin)
 			return c.show(g, done)
 		})
 	})
+}
+
+// provideRootKey lets the commands on this machine use the restored queues, or says what they lack. The restore has
+// succeeded in either case.
+func (c *restoreCommand) provideRootKey(ctx context.Context, g *cli.Global, admin *access.Admin) {
+	if len(c.Metadata) > 0 { // the cluster is elsewhere
+		return
+	}
+	file := filepath.Join(c.Data, identity.RootKeyName)
+	local, err := g.FindContext()
+	if err == nil && local.Data == c.Data && local.KeyFile == "" { // the cluster needs no keys
+		return
+	}
+	id, err := accounts.RestoreRootKey(ctx, g, admin, c.Data, c.Account)
+	if id != "" && err == nil {
+		fmt.Fprintf(g.Stderr, "commands on this machine use the restored root key %s, which is now in %s\n", id, file)
+		return
+	}
+	if err != nil {
+		fmt.Fprintf(g.Stderr, "warning: the root key was not written to %s: %v\n", file, err)
+	}
+	if _, err := access.ReadKey(g, file); errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(g.Stderr, "commands on this machine have no access key yet: chasqui %s --data %s\n",
+			accounts.RootKeyCommand(c.Account), cli.Quote(c.Data))
+	}
 }
 
 // levelCheck finds settings that earlier frontends cannot read, if the level still admits such frontends. A policy only

@@ -177,6 +177,7 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
+		case old == "" && c.Root && isRestoredKey(content):
 		case old == "" || !own:
 			return nil, fmt.Errorf("%s exists already: give another name with --file", c.File)
 		}
