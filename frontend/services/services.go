@@ -11,7 +11,9 @@
 package services
 
 import (
+	"net"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"chasqui/frontend/extension"
@@ -91,7 +93,20 @@ func redirectBrowsers(to string) extension.Route {
 			!strings.Contains(r.Header.Get("Accept"), "text/html") {
 			return false
 		}
-		http.Redirect(w, r, to, http.StatusSeeOther)
+		http.Redirect(w, r, withKnownHost(to, r.Host), http.StatusSeeOther)
 		return true
 	}
+}
+
+// withKnownHost replaces an unspecified host in a URL, such as [::], by the host that a browser has just reached.
+func withKnownHost(to, reached string) string {
+	target, err := url.Parse(to)
+	if err != nil {
+		return to
+	}
+	if host := target.Hostname(); host != "" && !net.ParseIP(host).IsUnspecified() {
+		return to
+	}
+	target.Host = net.JoinHostPort((&url.URL{Host: reached}).Hostname(), target.Port())
+	return target.String()
 }

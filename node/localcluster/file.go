@@ -59,6 +59,8 @@ type File struct {
 	Metadata []string `json:"metadata,omitempty"`
 	// Local is where this machine reaches the RPC address of that process without the DNS, or "".
 	Local string `json:"local,omitempty"`
+	// LocalListen is the same for Listen.
+	LocalListen string `json:"local_listen,omitempty"`
 }
 
 // Process is one process of a cluster.

@@ -23,7 +23,7 @@ func (f *ClusterFlags) Service(g *Global) (*Context, error) {
 	if clients == "" {
 		return nil, errors.New(f.Data + " does not say where its cluster serves clients: give --endpoint")
 	}
-	return &Context{Endpoint: Endpoint(clients, encrypted), Data: f.Data}, nil
+	return &Context{Endpoint: Endpoint(clients, encrypted), Shortcut: file.LocalListen, Data: f.Data}, nil
 }
 
 // Endpoint returns the URL by which clients on this machine reach a server that listens on an address, with or without

@@ -35,6 +35,8 @@ type Context struct {
 	// Endpoint is the URL of the SQS API. Region is the region to sign for.
 	Endpoint string `json:"endpoint,omitempty"`
 	Region   string `json:"region,omitempty"`
+	// Shortcut is an address at which commands on this machine reach Endpoint without DNS or a load balancer, or "".
+	Shortcut string `json:"shortcut,omitempty"`
 	// KeyFile has the access key, in the form of "chasqui key create --file". It is empty for a service that takes any.
 	KeyFile string `json:"key_file,omitempty"`
 	// CAFile has certificates that the endpoint may show besides those that the system trusts.

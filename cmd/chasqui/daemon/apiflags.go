@@ -146,7 +146,8 @@ func (f *apiFlags) provideKey(ctx context.Context, host node.Host, g *cli.Global
 // localContext says how commands on this machine reach a system: the URL that clients use, a file with certificates
 // that it may show, where its pages for operators are, and its data folder.
 func (f *apiFlags) localContext(endpoint, authority, admin, data string) *cli.Context {
-	local := &cli.Context{Endpoint: endpoint, Region: f.Region, CAFile: authority, Admin: admin, Data: data}
+	local := &cli.Context{Endpoint: endpoint, Region: f.Region, CAFile: authority, Data: data}
+	local.Admin = cli.LocalAddress(admin)
 	if f.Auth == "on" {
 		local.KeyFile = filepath.Join(data, identity.RootKeyName)
 	}
@@ -208,7 +209,7 @@ For the AWS command line and every AWS SDK:
 
 %[3]s
 %[4]sCtrl-C stops it. To start afresh, delete %[7]s afterwards.
-`, local.Endpoint, option, keys, more, os.Args[0], pages, local.Data)
+%[8]s`, local.Endpoint, option, keys, more, os.Args[0], pages, local.Data, f.containerAdvice(listen))
 	return err
 }
 

@@ -31,6 +31,6 @@ func ConsoleLink(host node.Host, admin string, keyring *encryption.Keyring, prot
 	if admin == "" || !protected && cli.IsLoopback(admin) {
 		return consoleURL(admin)
 	}
-	return console.Link(keyring.Derive(consoleSecret)[0], "http://"+admin, cli.Operator(), readOnly,
+	return console.Link(keyring.Derive(consoleSecret)[0], cli.Endpoint(admin, false), cli.Operator(), readOnly,
 		host.Clock.Now())
 }

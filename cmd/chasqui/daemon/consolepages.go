@@ -60,8 +60,11 @@ func (c *FrontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 // consoleSecret is the purpose of the keys that authenticate login links.
 const consoleSecret = "console login"
 
-// consoleURL returns the address of the web console of a process whose pages for operators are at an address.
-func consoleURL(admin string) string {
+// consoleURL returns where a browser on this machine finds the web console of a process with an admin address.
+func consoleURL(admin string) string { return consoleRedirect(cli.LocalAddress(admin)) }
+
+// consoleRedirect is consoleURL for services.Config, which replaces an unspecified host by that of each request.
+func consoleRedirect(admin string) string {
 	if admin == "" {
 		return ""
 	}

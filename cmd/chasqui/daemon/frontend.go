@@ -171,7 +171,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	}
 	ofServices := c.servicesConfig()
 	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
-	ofServices.ConsoleURL = cmp.Or(c.Console, consoleURL(p.admin.Address()))
+	ofServices.ConsoleURL = cmp.Or(c.Console, consoleRedirect(p.admin.Address()))
 	installed := services.Install(server.ForServices(), ofServices, client)
 	if c.complete != nil {
 		queues := partitions.NewClient(p.host, cache, backends)

@@ -1,11 +1,11 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
@@ -65,13 +65,31 @@ func (m *allRoles) commandsReach() string {
 	return m.clientsReach()
 }
 
+// shortcut returns the address at which commands on this machine reach the endpoint without DNS, if the host listens
+// for clients at listen. It is "" if they must go through a proxy that does more than forward connections.
+func (m *allRoles) shortcut(listen string) string {
+	local := cli.LocalAddress(listen)
+	trusted, _ := m.trusted() // Validate has checked it
+	if at, err := netip.ParseAddrPort(local); err == nil && trusted.Includes(net.TCPAddrFromAddrPort(at)) {
+		return "" // connections from this address must begin with a PROXY header
+	}
+	changesScheme := strings.HasPrefix(m.PublicURL, "https:") != (m.Certificate != "")
+	if m.PublicURL != "" && (changesScheme || m.BehindHTTPProxy || m.ClientCA != "") {
+		return ""
+	}
+	return local
+}
+
 // clientsReach returns the address of this host for clients.
 func (m *allRoles) clientsReach() string {
 	if m.Tiebreaker {
 		return m.frontendElsewhere()
 	}
 	given, port, _ := net.SplitHostPort(m.Listen)
-	return net.JoinHostPort(cmp.Or(given, m.plan.Name), port)
+	if cli.IsEveryAddress(given) {
+		return net.JoinHostPort(m.plan.Name, port)
+	}
+	return m.Listen
 }
 
 // frontendElsewhere returns the address for clients of another machine, for the commands on a tiebreaker.
@@ -105,7 +123,10 @@ func (m *allRoles) entrance() string {
 // addresses, because the balancer beside the frontend has others for the same port. But a host that began alone keeps
 // all addresses, because its clients may use any.
 func (m *allRoles) fixedClientAddress() (address string, known bool) {
-	if given, _, _ := net.SplitHostPort(m.Listen); given != "" || m.listensOnName() {
+	if given, _, _ := net.SplitHostPort(m.Listen); given != "" {
+		return m.Listen, true
+	}
+	if m.listensOnName() {
 		return m.clientsReach(), true
 	}
 	return m.Listen, m.plan.BeganAlone()

@@ -32,6 +32,7 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 	if err := m.chooseAuth(listen[0], "on"); err != nil {
 		return nil, err
 	}
+	m.clientsAt = listen[0]
 	if m.Certificate != "" {
 		if err := m.startTLS(listen); err != nil {
 			return nil, err

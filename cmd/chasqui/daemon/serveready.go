@@ -74,7 +74,9 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	contexts, err := m.global.OpenContexts(true)
 	if err == nil {
-		err = contexts.Save(cli.LocalContext, m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data))
+		local := m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data)
+		local.Shortcut = m.shortcut(m.clientsAt)
+		err = contexts.Save(cli.LocalContext, local)
 	}
 	if err != nil {
 		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
@@ -95,7 +97,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 	if admin := p.admin.Address(); admin != "" {
 		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +
-			" --admin " + admin + "\n"
+			" --admin " + cli.LocalAddress(admin) + "\n"
 	}
 	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)
 	return err

@@ -28,6 +28,8 @@ type allRoles struct {
 	// process and founding are set by run. founding is nil if the host is none of the plan's founders.
 	process  *process
 	founding *secure.Founding
+	// clientsAt is where the host listens for clients. It is "" before the frontend starts, and on a tiebreaker.
+	clientsAt string
 	// hasGrown is true once a machine that began alone has seen three hosts vote.
 	hasGrown atomic.Bool
 }
@@ -86,8 +88,9 @@ func (m *allRoles) describeForCommands() error {
 	file.Keyring = true
 	file.Secured = true
 	file.Metadata = cli.Texts(m.metadataHosts())
-	if m.plan.BeganAlone() {
-		file.Local = cli.LocalAddress(m.listensAt())
+	file.Local = cli.LocalAddress(p.rpcAddress())
+	if address, known := m.fixedClientAddress(); known && !m.Tiebreaker {
+		file.LocalListen = m.shortcut(address)
 	}
 	// A host must also start on a full disk, so that operators can free space.
 	if err := file.Save(p.host.Disk); err != nil && !errors.Is(err, node.ErrDiskFull) {

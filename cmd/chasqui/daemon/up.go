@@ -118,7 +118,7 @@ func (c *UpCommand) args(file *localcluster.File, p localcluster.Process) (args 
 	case localcluster.Frontend:
 		args = append(args, "--keyring="+filepath.Join(c.Data, keyringFile), "--endpoint="+c.endpoint(c.Listen,
 			c.Certificate != ""),
-			"--console="+consoleURL(file.Of(localcluster.Frontend)[0].Admin))
+			"--console="+consoleRedirect(file.Of(localcluster.Frontend)[0].Admin))
 		args = append(args, argsFor(&c.apiFlags)...)
 	case localcluster.TLS:
 		args = append(args, "--certificate="+c.Certificate, "--certificate-key="+c.CertificateKey)

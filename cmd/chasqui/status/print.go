@@ -116,7 +116,8 @@ func (r *Report) tables(size tableSize) string {
 			}
 		}
 		if where != "" {
-			where = fmt.Sprintf("%s\t%s\t%s\t", h.Address, cmp.Or(h.Admin, "-"), showPID(h.PID))
+			admin := cmp.Or(cli.LocalAddress(h.Admin), "-")
+			where = fmt.Sprintf("%s\t%s\t%s\t", cli.LocalAddress(h.Address), admin, showPID(h.PID))
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s%s\t%s%s\n", h.Role, h.ID, where, healthy(h.Healthy), disk, h.Detail)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -113,10 +114,41 @@ func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 	}
 	s.Region, s.AccessKey, s.SecretKey = cmp.Or(s.Region, DefaultRegion), cmp.Or(s.AccessKey, AnyKey),
 		cmp.Or(s.SecretKey, AnyKey)
-	if s.Endpoint == context.Endpoint {
-		return s.Trust(g, s.CA, context.CAFile)
+	if s.Endpoint != context.Endpoint {
+		return s.Trust(g, s.CA)
 	}
-	return s.Trust(g, s.CA)
+	if err := s.Trust(g, s.CA, context.CAFile); err != nil {
+		return err
+	}
+	if context.Shortcut != "" {
+		s.takeShortcut(context.Shortcut)
+	}
+	return nil
+}
+
+// shortcutWaitMax bounds a connection to this machine itself. The address may be from before a restart.
+const shortcutWaitMax = time.Second
+
+// takeShortcut makes connections to the endpoint try an address of this machine first. Requests and the check of the
+// certificate keep the endpoint's name. Kubernetes publishes a pod's name up to 30 seconds after the pod is ready.
+func (s *Service) takeShortcut(local string) {
+	endpoint, err := url.Parse(s.Endpoint)
+	if err != nil {
+		return // the first request reports it
+	}
+	dial := s.Transport.DialContext
+	s.Transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		host, _, _ := net.SplitHostPort(address)
+		if host != endpoint.Hostname() || address == local { // the first is an HTTP proxy
+			return dial(ctx, network, address)
+		}
+		soon, cancel := context.WithTimeout(ctx, shortcutWaitMax)
+		defer cancel()
+		if conn, err := dial(soon, network, local); err == nil {
+			return conn, nil
+		}
+		return dial(ctx, network, address) // the host may be down, or in another container
+	}
 }
 
 // Trust makes the certificates in files good enough for the service. An empty name stands for no file.
