@@ -111,10 +111,15 @@ func (c *restoreCommand) provideRootKey(ctx context.Context, g *cli.Global, admi
 	if err != nil {
 		fmt.Fprintf(g.Stderr, "warning: the root key was not written to %s: %v\n", file, err)
 	}
-	if _, err := access.ReadKey(g, file); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(g.Stderr, "commands on this machine have no access key yet: chasqui %s --data %s\n",
-			accounts.RootKeyCommand(c.Account), cli.Quote(c.Data))
+	if _, err := access.ReadKey(g, file); !errors.Is(err, fs.ErrNotExist) {
+		return
 	}
+	command, err := accounts.FirstKeyCommand(ctx, g, c.Data, c.Account)
+	if command == "" || err != nil { // the advice then names no other account
+		command = accounts.RootKeyCommand(c.Account)
+	}
+	fmt.Fprintf(g.Stderr, "commands on this machine have no access key yet: chasqui %s --data %s\n", command,
+		cli.Quote(c.Data))
 }
 
 // levelCheck finds settings that earlier frontends cannot read, if the level still admits such frontends. A policy only

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/lifecycle"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -86,11 +87,14 @@ func (m *allRoles) tell(ctx context.Context) error {
 		return err
 	}
 	next, where := "", " on one of the first three hosts"
-	if m.plan.State == lifecycle.FoundingAlone {
-		next, where = m.describeNewAlone(), ""
+	if m.plan.State.HasNoPeers() {
+		where = ""
 	}
-	if m.Auth == "on" && m.plan.State.Founds() {
-		next += "Make the first access key" + where + ": " + os.Args[0] + " key create --root --data " +
+	if m.plan.State == lifecycle.FoundingAlone {
+		next = m.describeNewAlone()
+	}
+	if command := m.firstKeyCommand(ctx); command != "" {
+		next += "Make the first access key" + where + ": " + os.Args[0] + " " + command + " --data " +
 			cli.Quote(m.Data) + "\n"
 	}
 	// the link of that command logs a user in, so it must not be in the log of a service
@@ -101,6 +105,24 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)
 	return err
+}
+
+// firstKeyCommand returns the arguments of the command for the first access key, or "" if none is needed. A single
+// machine may have run without authentication before, and have its queues in any account.
+func (m *allRoles) firstKeyCommand(ctx context.Context) string {
+	switch {
+	case m.Auth != "on":
+		return ""
+	case m.plan.State == lifecycle.Founding:
+		return "key create --root"
+	case !m.plan.State.HasNoPeers():
+		return ""
+	}
+	command, err := accounts.FirstKeyCommand(ctx, m.global, m.Data, m.Account)
+	if err != nil && ctx.Err() == nil {
+		m.process.host.Log.Warn("cannot tell whether the cluster has an access key", "error", err)
+	}
+	return command
 }
 
 // describeNewAlone returns what the operator of a new single machine must know.

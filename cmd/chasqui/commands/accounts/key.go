@@ -130,9 +130,8 @@ func (c *keyCreateCommand) Run(g *cli.Global) error {
 		return errNoTerminal
 	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		if c.Root && c.Account == defaultAccount {
-			err := admin.Client.SetIdentity(ctx, &catalog.Identity{IdentityID: catalog.IdentityID{Account: c.Account}}, 0)
-			if err != nil && !errors.Is(err, metadata.ErrIdentityExists) {
+		if c.Root {
+			if err := provideAccount(ctx, admin, c.Account); err != nil {
 				return err
 			}
 		}
@@ -140,7 +139,13 @@ func (c *keyCreateCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		return c.showKey(g, key)
+		if err := c.showKey(g, key); err != nil {
+			return err
+		}
+		if c.Root {
+			warnOfAccountsWithoutKeys(ctx, g, admin)
+		}
+		return nil
 	})
 }
 

@@ -76,12 +76,12 @@ func chooseRootKey(all []*catalog.Identity, account string) *catalog.Identity {
 	return newest[account]
 }
 
-// accountsShownMax bounds the result of AccountsWithoutKeys.
+// accountsShownMax bounds the result of accountsWithoutKeys.
 const accountsShownMax = 10
 
-// AccountsWithoutKeys returns accounts that have queues or topics, but no access key. Such accounts come from a time
-// without authentication. hasKeys says whether any account has a key.
-func AccountsWithoutKeys(ctx context.Context, admin *access.Admin) (accounts []string, hasKeys bool, err error) {
+// accountsWithoutKeys returns accounts that have had queues or topics, but have no access key. Such accounts come from
+// a time without authentication. hasKeys says whether any account has a key.
+func accountsWithoutKeys(ctx context.Context, admin *access.Admin) (accounts []string, hasKeys bool, err error) {
 	all, err := allIdentities(ctx, admin)
 	if err != nil {
 		return nil, false, err
@@ -103,6 +103,53 @@ func AccountsWithoutKeys(ctx context.Context, admin *access.Admin) (accounts []s
 		}
 	}
 	return accounts, len(withKey) > 0, nil
+}
+
+// FirstKeyCommand returns the RootKeyCommand for the first access key of the cluster in a data directory. The key is
+// for an account that has queues, if possible the preferred one. It returns "" if the cluster has a key.
+func FirstKeyCommand(ctx context.Context, g *cli.Global, data, preferred string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	admin, err := access.Open(g, &cli.ClusterFlags{Data: data})
+	if err != nil {
+		return "", err
+	}
+	defer admin.Close()
+	inUse, hasKeys, err := accountsWithoutKeys(ctx, admin)
+	switch {
+	case err != nil || hasKeys:
+		return "", err
+	case len(inUse) == 0:
+		return RootKeyCommand(defaultAccount), nil
+	case slices.Contains(inUse, preferred):
+		return RootKeyCommand(preferred), nil
+	}
+	return RootKeyCommand(inUse[0]), nil
+}
+
+// provideAccount creates the account of a new root key, if it is the default account or has queues.
+func provideAccount(ctx context.Context, admin *access.Admin, account string) error {
+	all, err := allIdentities(ctx, admin)
+	if err != nil {
+		return err
+	}
+	id := catalog.IdentityID{Account: account}
+	if slices.ContainsFunc(all, func(i *catalog.Identity) bool { return i.IdentityID == id }) {
+		return nil
+	}
+	return recordAccountInUse(ctx, admin, id)
+}
+
+// warnOfAccountsWithoutKeys names the accounts whose queues no access key reaches.
+func warnOfAccountsWithoutKeys(ctx context.Context, g *cli.Global, admin *access.Admin) {
+	accounts, _, err := accountsWithoutKeys(ctx, admin)
+	if err != nil {
+		fmt.Fprintln(g.Stderr, "warning: cannot tell whether other accounts need a key:", err)
+	}
+	for _, account := range accounts {
+		fmt.Fprintf(g.Stderr, "warning: the queues of account %s need a key of their own: chasqui key create --root "+
+			"--account %[1]s --file root-key-%[1]s\n", account)
+	}
 }
 
 // RootKeyCommand returns the arguments of the command that creates a root key for an account.
