@@ -32,6 +32,8 @@ type RestoreOptions struct {
 	// AcceptLoss opens queues without the messages of damaged files, and without messages that do not fit. It also ends
 	// a restore that cannot create some queues.
 	AcceptLoss bool
+	// Temporary says that the backup is deleted afterwards, so it must not count as the installation's latest backup.
+	Temporary bool
 	// CheckSettings may refuse the restore before any change. It is for settings that only frontends can read, and gets
 	// the installation's level and the records to restore. It may be nil.
 	CheckSettings func(level int, queues []*catalog.Queue, identities []*catalog.Identity) error
@@ -303,7 +305,7 @@ func (r *restoring) restoreIdentities(ctx context.Context) error {
 		r.settled = r.Host.Clock.Now().Add(identityLag)
 		r.Count("identities restored", int64(to), int64(len(all)))
 	}
-	if r.choices.TakeOver && len(r.backup.omissions())+len(r.backup.damaged) == 0 {
+	if r.choices.TakeOver && !r.choices.Temporary && len(r.backup.omissions())+len(r.backup.damaged) == 0 {
 		return r.noteMade(ctx, r.backup.Manifest)
 	}
 	return nil

@@ -64,7 +64,7 @@ func TestADataFolderThatIsRefusedStaysAsItWas(t *testing.T) {
 		code    int
 		says    string
 	}{
-		{name: "of another host", owner: "backend-2", code: 78, says: `belongs to backend "backend-2"`},
+		{name: "of another host", owner: "backend-2", code: 78, says: `"chasqui backend" for host "backend-2"`},
 		{name: "of a later version", owner: "backend-1", prepare: later, code: 78, says: "start a newer version"},
 		{name: "with files of another program", prepare: makes("letters"), code: 78, says: `holds "letters"`},
 		{name: "without its identity", prepare: makes(datadir.Journal), code: 6, says: "damaged"},

@@ -101,12 +101,12 @@ func TestADataFolderOfSomebodyElse(t *testing.T) {
 	require.NoError(t, owner.Close())
 
 	require.ErrorContains(t, refused(t, roleOn("backend", "b-2", data, "127.0.0.1:0")...),
-		`data folder belongs to backend "b-1", not to backend "b-2"; choose another folder with --data`)
+		`this data directory was created by "chasqui backend" for host "b-1", not for "b-2". Start it as that host, or`)
 	require.ErrorContains(t, refused(t, roleOn("metadata", "b-1", data, "127.0.0.1:0")...),
-		`data folder belongs to backend "b-1", not to metadata "b-1"; choose another folder with --data`)
+		`created by "chasqui backend" for host "b-1", and "chasqui metadata" cannot use it`)
 	for _, command := range []string{"up", "dev"} {
 		err := refused(t, command, "--data="+data, "--listen="+freeAddress(t), "--admin=127.0.0.1:0")
-		require.ErrorContains(t, err, `belongs to backend "b-1"`)
+		require.ErrorContains(t, err, `created by "chasqui backend" for host "b-1", and "chasqui `+command+`" cannot use it`)
 	}
 
 	require.NoError(t, os.WriteFile(filepath.Join(data, "identity"), []byte("{}"), 0o600))

@@ -291,7 +291,7 @@ func TestDevKeepsMessagesOverARestart(t *testing.T) {
 	moreSlots := devOf(t, "--data="+command.Data, "--slots=3")
 	require.ErrorContains(t, moreSlots.RunUntil(context.Background(), g), "give --slots 2")
 	up := upOf(t, "--data="+command.Data)
-	require.ErrorContains(t, up.RunUntil(context.Background(), g), `data folder belongs to dev "dev", not to cluster "up"`)
+	require.ErrorContains(t, up.RunUntil(context.Background(), g), `created by "chasqui dev", and "chasqui up"`)
 }
 
 // requireNowhere checks that no file of a data folder contains a text.

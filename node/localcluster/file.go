@@ -50,6 +50,8 @@ type File struct {
 	Keyring bool `json:"keyring"`
 	// Secured says that the processes talk over TLS, with the keys in the data folder.
 	Secured bool `json:"secured"`
+	// Adopting says that the processes run only for the backup of "chasqui serve --adopt-dev".
+	Adopting bool `json:"adopting,omitempty"`
 	// SupervisorPID is the process that runs the others, 0 after it has stopped in order.
 	SupervisorPID int `json:"supervisor_pid"`
 	// Processes are in the order in which they are started.

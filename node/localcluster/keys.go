@@ -23,6 +23,9 @@ const (
 	operator = "operator"
 )
 
+// DevNames returns the names in the data directory of "chasqui dev" that hold the data and the keys of its hosts.
+func DevNames() []string { return []string{Metadata + "-1", Backend + "-1", keysDir, pinsName} }
+
 // Secure lets the processes of a cluster talk over TLS: it makes the keys that are missing, and writes all of them
 // down. host.Disk is the cluster's data folder. Lines that an operator has added stay. If an operator has deleted the
 // line of a process, its key is not accepted again, and the process gets another.

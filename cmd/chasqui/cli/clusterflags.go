@@ -22,6 +22,10 @@ type ClusterFlags struct {
 	Metadata []Address `group:"connection" help:"RPC addresses of the cluster's metadata hosts." placeholder:"HOST:PORT"`
 	Data     string    `group:"connection" help:"Data folder of a cluster on this machine (chasqui dev, chasqui up). Default: that of the context." type:"path" placeholder:"DIR"`
 	KeyFlags `embed:""`
+
+	// ForAdoption is set by the adoption of a directory of dev. Other commands are rejected meanwhile: their changes would
+	// be lost, and a health check would succeed too early.
+	ForAdoption bool `kong:"-"`
 }
 
 // defaultData is where "chasqui dev" and "chasqui up" keep their data if they are not told otherwise.
@@ -165,6 +169,10 @@ func (f *ClusterFlags) local(g *Global) (*localcluster.File, node.Disk, error) {
 	file, err := localcluster.Load(disk)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fmt.Errorf("%s holds no cluster: %s", f.Data, advice)
+	}
+	if err == nil && file.Adopting && !f.ForAdoption {
+		return nil, nil, Unavailable("\"chasqui serve --adopt-dev\" has begun to convert %s: wait until it is ready, or "+
+			"start it again", f.Data)
 	}
 	return file, disk, err
 }

@@ -54,6 +54,8 @@ type process struct {
 	book *addressBook
 	// tiebreaker is true if its replicas lead only when they must.
 	tiebreaker bool
+	// temporary is true if the process is a step of a server's start, and so must not tell systemd that it is ready.
+	temporary bool
 	// replicas is nil until a role opens them.
 	replicas  *replication.Groups
 	follows   bool // the keys of the cluster
@@ -334,7 +336,7 @@ const managerPause = 500 * time.Millisecond
 // returns then, so that an operator can go on with the next host.
 func (p *process) tellManager() {
 	tell, speaker := cli.Manager(), p.running()[0]
-	if tell == nil {
+	if tell == nil || p.temporary {
 		return
 	}
 	p.host.Tasks.Go("tell systemd", func(ctx context.Context) {

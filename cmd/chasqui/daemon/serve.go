@@ -34,6 +34,7 @@ type ServeCommand struct {
 	ApplyLog  bool     `help:"See chasqui backend." hidden:""`
 	ClientCA  string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 
+	AdoptDev   bool `help:"With --alone: if the data directory is from chasqui dev, convert it, with its queues and messages. Only the first start needs it."`
 	Tiebreaker bool `help:"This machine is at a third place, beside two data centers. It votes and stores encrypted messages, has no keyring, serves no clients, and leads only when it must."`
 
 	apiFlags         `embed:""`
@@ -100,6 +101,7 @@ func (c *ServeCommand) settings() lifecycle.Settings {
 	return lifecycle.Settings{
 		Data: c.Data, Self: c.Self, Cluster: c.Cluster, Cell: c.Cell, Zone: c.Zone, Hosts: c.Hosts, Alone: c.Alone,
 		Tiebreaker: c.Tiebreaker, Rejoin: c.Rejoin, Shards: c.Shards, FoundLevel: c.FoundLevel, Join: c.Join,
+		AdoptDev: c.AdoptDev,
 	}
 }
 
@@ -147,6 +149,12 @@ func (c *ServeCommand) validatePorts() error {
 func (c *ServeCommand) Run(g *cli.Global) error {
 	m := &allRoles{ServeCommand: c, global: g}
 	err := m.decide()
+	if err == nil && m.plan.State.Adopts() {
+		if err := m.adopt(); err != nil {
+			return err
+		}
+		err = m.decide()
+	}
 	if err == nil {
 		err = m.run()
 	}

@@ -60,7 +60,7 @@ func (m *allRoles) checkPlan(host node.Host, directory *lifecycle.Directory) (er
 	if m.authority, err = m.check(m.global, m.endpoint()); err != nil {
 		return err
 	}
-	if m.ClientCA != "" { // the TLS proxy would report this only in its own log
+	if m.Certificate != "" && m.ClientCA != "" { // the TLS proxy would report this only in its own log
 		if _, err := cli.ReadFile(m.global, m.ClientCA); err != nil {
 			return cli.Misconfigured("--client-ca: %w", err)
 		}
@@ -79,7 +79,9 @@ func (m *allRoles) checkPlan(host node.Host, directory *lifecycle.Directory) (er
 // explain adds to an error about damaged data what the operator can do. That depends on who else has the data.
 func (m *allRoles) explain(err error) error {
 	switch {
-	case m.plan == nil: // without a plan, any advice could destroy the only copy
+	case errors.Is(err, lifecycle.ErrNotAdopted):
+		return suggestAdoption(err)
+	case m.plan == nil || m.plan.State.Adopts(): // any advice could destroy the only copy
 		return err
 	case !m.plan.State.HasOnlyCopy() || m.hasGrown.Load():
 		return explainDamage(err, m.Data, os.Args)

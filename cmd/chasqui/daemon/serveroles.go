@@ -21,6 +21,8 @@ import (
 type allRoles struct {
 	*ServeCommand
 	global *cli.Global
+	// job, unless it is nil, runs when the machine is ready, and the machine stops when it returns.
+	job func(context.Context) error
 	// plan and authority are set by decide. authority is a file with certificates that clients must be told to trust,
 	// or "".
 	plan      *lifecycle.Plan
@@ -46,6 +48,7 @@ func (m *allRoles) run() error {
 	defer p.stop()
 	m.process = p
 	p.tiebreaker = m.Tiebreaker
+	p.temporary = m.job != nil
 	p.host.Log.Info("the machine starts", "state", m.plan.State.String())
 	if err := m.describeForCommands(); err != nil {
 		return err
@@ -67,6 +70,8 @@ func (m *allRoles) run() error {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			p.fail(err)
+		case err == nil && m.job != nil:
+			p.fail(m.job(ctx))
 		case err == nil:
 			m.runBackups(ctx)
 		}

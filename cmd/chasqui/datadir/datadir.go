@@ -33,7 +33,7 @@ func Claim(host node.Host, role, id, data string, spaceBytes int64) (*identity.F
 	case err == nil:
 		return folder, nil
 	case errors.As(err, &foreign):
-		return nil, fmt.Errorf("%s: %w; choose another folder with --data", data, err)
+		return nil, Foreign(data, foreign)
 	case errors.Is(err, node.ErrLocked):
 		if system, err := localcluster.Load(host.Disk); err == nil && system.SupervisorPID != 0 {
 			return nil, fmt.Errorf("%s: %w: process %d runs a system on it, at %s. Use that, stop it, or choose another "+

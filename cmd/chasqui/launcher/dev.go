@@ -21,6 +21,8 @@ type Dev struct {
 	Slots, Shards int
 	// TLS says that a TLS proxy stands in front of the frontend.
 	TLS bool
+	// Adopting keeps commands away from the system: see localcluster.File.
+	Adopting bool
 }
 
 // Roles are the servers of a Dev. Run calls Open, Start, Prepare and Announce in this order, each at most once.
@@ -46,12 +48,16 @@ func (d *Dev) Run(ctx context.Context, g *cli.Global, roles Roles) (err error) {
 		return err
 	}
 	defer host.Tasks.Stop()
-	folder, err := datadir.Claim(host, "dev", "dev", d.Data, 0)
+	folder, err := datadir.Claim(host, datadir.DevRole, datadir.DevRole, d.Data, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, folder.Close()) }()
+	return d.RunClaimed(ctx, host, roles)
+}
 
+// RunClaimed is Run for a caller that has claimed the data directory, which is the disk of the host.
+func (d *Dev) RunClaimed(ctx context.Context, host node.Host, roles Roles) error {
 	// Before anything is started that takes time to stop.
 	if err := cli.TryListen(host, d.Listen, "--listen"); err != nil {
 		return err
@@ -86,6 +92,7 @@ func (d *Dev) Run(ctx context.Context, g *cli.Global, roles Roles) (err error) {
 	}
 	file := localcluster.New(d.Listen, d.Slots, os.Getpid(), processes)
 	file.Shards, file.Keyring, file.Secured = d.Shards, true, true
+	file.Adopting = d.Adopting
 	err = file.Save(host.Disk)
 	if err != nil && (previous == nil || !errors.Is(err, node.ErrDiskFull)) { // it must also start to make room
 		return err

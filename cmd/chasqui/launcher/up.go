@@ -42,7 +42,7 @@ func (u *Up) Run(ctx context.Context, g *cli.Global) (err error) {
 		return err
 	}
 	defer host.Tasks.Stop()
-	folder, err := datadir.Claim(host, "cluster", "up", u.Data, 0)
+	folder, err := datadir.Claim(host, datadir.UpRole, "up", u.Data, 0)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
 	"chasqui/node/secure"
@@ -22,6 +23,9 @@ func Decide(s Settings, d Directory) (*Plan, error) {
 		return nil, err
 	}
 	in := &inputs{Settings: s, dir: d, token: token}
+	if d.needsAdoption() {
+		return in.adoption()
+	}
 	if d.Owner.Role != "" && d.Owner.Role != localcluster.AllRoles {
 		return nil, in.foreign(cmp.Or(s.Self, d.Owner.ID))
 	}
@@ -53,8 +57,8 @@ type inputs struct {
 
 // foreign returns the error for a directory of another host.
 func (in *inputs) foreign(id string) error {
-	err := &identity.ForeignError{Owner: in.dir.Owner, WantRole: localcluster.AllRoles, WantID: id}
-	return fmt.Errorf("%s: %w; choose another directory with --data", in.Data, err)
+	mismatch := &identity.ForeignError{Owner: in.dir.Owner, WantRole: localcluster.AllRoles, WantID: id}
+	return datadir.Foreign(in.Data, mismatch)
 }
 
 // givenID returns the ID that the flags or the directory give the host, or "". Only the key is left in a directory

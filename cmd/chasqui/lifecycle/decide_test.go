@@ -67,6 +67,8 @@ func directories() []directoryCase {
 	added := used("d", nil, append(metadataPins("a b c"), pin("d", secure.AllRoles)))
 	tiebreaker := used("c", append(metadataPins("a b"), pin("c", secure.TiebreakerRoles)), nil)
 	tiebreaker.HasKeyring = false
+	dev := Directory{Owner: identity.Identity{Role: "dev", ID: "dev"}, HasKeyring: true}
+	adopting := func(d *Directory) { d.HasAdoption = true }
 	return []directoryCase{
 		{"empty, on the first of --hosts", "a", Directory{}},
 		{"empty, on the last of --hosts", "c", Directory{}},
@@ -107,7 +109,12 @@ func directories() []directoryCase {
 		{"a further machine", "d", added},
 		{"a further machine, data set aside", "d", setAside(added)},
 		{"a tiebreaker", "c", tiebreaker},
-		{"a directory of chasqui dev", "a", Directory{Owner: identity.Identity{Role: "dev", ID: "dev"}}},
+		{"a directory of chasqui dev", "a", dev},
+		{"a directory of chasqui dev, adoption not committed", "a", changed(dev, adopting)},
+		{"an adoption just after its commit", "a", changed(Directory{Owner: growing.Owner}, adopting)},
+		{"an adoption that has moved all files", "a", changed(used("a", a, nil), adopting)},
+		{"a directory of chasqui up", "a", Directory{Owner: identity.Identity{Role: "cluster", ID: "up"}}},
+		{"a directory of a backend host", "a", Directory{Owner: identity.Identity{Role: "backend", ID: "a"}}},
 	}
 }
 
@@ -144,8 +151,11 @@ func commandLines(machine string) []settingsCase {
 	tiebreaker.Tiebreaker = true
 	renamed := hosts
 	renamed.Self = "e"
+	adopt := alone
+	adopt.AdoptDev = true
 	return []settingsCase{
 		{"--alone", alone},
+		{"--alone --adopt-dev", adopt},
 		{"--alone --rejoin", rejoin(alone)},
 		{"--hosts", hosts},
 		{"--hosts --rejoin", rejoin(hosts)},
@@ -199,8 +209,15 @@ func TestNoPlanEndangersData(t *testing.T) {
 			about := d.name + ": " + s.name
 			require.False(t, d.Outdated, "an old copy never starts: %s", about)
 			if d.HasJournal {
-				require.Contains(t, []State{Alone, Growing, Member}, plan.State, "data is never replaced: %s", about)
+				require.Contains(t, []State{Alone, Growing, Member, FinishingAdoption}, plan.State,
+					"data is never replaced: %s", about)
 				require.Equal(t, d.Owner.ID, plan.ID, about)
+			}
+			require.Equal(t, d.Owner.Role == "dev", plan.State == Adopting, "only dev's data is converted: %s", about)
+			require.True(t, s.AdoptDev || plan.State != Adopting, "an adoption needs consent: %s", about)
+			if d.HasAdoption {
+				require.True(t, plan.State.Adopts(), "no role starts on half of the files: %s", about)
+				continue
 			}
 			if len(d.peers(plan.ID)) > 0 || d.Grown {
 				require.False(t, plan.State.HasNoPeers(), "a host with peers never serves alone: %s", about)
@@ -213,7 +230,7 @@ func TestNoPlanEndangersData(t *testing.T) {
 			}
 		}
 	}
-	require.Len(t, seen, int(Member), "the table reaches every state")
+	require.Len(t, seen, int(FinishingAdoption), "the table reaches every state")
 }
 
 // The command that sets damaged data aside leaves only the keys, and a further machine is none of --hosts.

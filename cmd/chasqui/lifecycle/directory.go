@@ -30,6 +30,8 @@ type Directory struct {
 	Grown bool
 	// Outdated says that the directory has turned out to be a copy from before its cluster grew.
 	Outdated bool
+	// HasAdoption says that the adoption of a directory of "chasqui dev" has begun, and has not finished.
+	HasAdoption bool
 }
 
 // Read returns what the data directory of a host holds. It changes no file.
@@ -47,6 +49,7 @@ func Read(host node.Host) (Directory, error) {
 		Grown:      slices.Contains(names, datadir.GrownFile),
 		Outdated:   slices.Contains(names, datadir.OutdatedFile),
 	}
+	d.HasAdoption = slices.Contains(names, datadir.AdoptingDir)
 	d.Owner, err = identity.Owner(host.Disk)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, identity.ErrCorrupt) {
 		return Directory{}, err

@@ -8,6 +8,7 @@
 //	an empty directory, and the token of the founders   Founding -> Member
 //	an empty directory, and an invitation               Joining -> Member
 //	a directory with only the keys, and --rejoin        Rejoining -> Member
+//	a directory of "chasqui dev", and --adopt-dev       Adopting -> FinishingAdoption -> Alone
 //
 // A growth that is abandoned leads from Growing back to Alone.
 //
@@ -15,5 +16,6 @@
 // or --hosts, before and after the other two have joined (metadata/placement/newcomers.go).
 //
 // plan.go has the result, settings.go and directory.go the inputs, and decide.go the function. firstmachine.go has the
-// rules for a machine that began alone, token.go those for --join, and roles.go those for tiebreakers and cells.
+// rules for a machine that began alone, adoption.go those for a directory of dev, token.go those for --join, and
+// roles.go those for tiebreakers and cells.
 package lifecycle

@@ -25,12 +25,22 @@ const (
 	Rejoining
 	// Member: the machine is one of several voting hosts of a cluster.
 	Member
+	// Adopting: the machine converts a directory of "chasqui dev". Afterwards it needs a new plan.
+	Adopting
+	// FinishingAdoption: the same, for a conversion that was interrupted after its commit.
+	FinishingAdoption
 )
 
 // String returns the state as the log shows it.
 func (s State) String() string {
-	return [...]string{"undecided", "founding-alone", "alone", "growing", "founding", "joining", "rejoining", "member"}[s]
+	return [...]string{
+		"undecided", "founding-alone", "alone", "growing", "founding", "joining", "rejoining", "member", "adopting",
+		"finishing-adoption",
+	}[s]
 }
+
+// Adopts reports whether the directory must be converted before any role starts.
+func (s State) Adopts() bool { return s == Adopting || s == FinishingAdoption }
 
 // Founds reports whether this start creates the cluster.
 func (s State) Founds() bool { return s == FoundingAlone || s == Founding }

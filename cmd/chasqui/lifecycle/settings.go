@@ -18,6 +18,7 @@ type Settings struct {
 	Data, Self, Cluster, Cell, Zone string
 	Hosts                           []string
 	Alone, Tiebreaker, Rejoin       bool
+	AdoptDev                        bool
 	Shards, FoundLevel              int
 	// Join is the text of a token, or "".
 	Join string

@@ -1,0 +1,94 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"chasqui/backend/backup"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/node"
+	"chasqui/node/level/feature"
+)
+
+// Adoption has the backup and the restore by which "chasqui serve --adopt-dev" brings the data of dev over. No client
+// may use either system meanwhile. Each step fails unless it has brought everything.
+type Adoption struct {
+	Global *cli.Global
+	Log    *slog.Logger
+	// Backup is the path of the backup.
+	Backup string
+}
+
+// BackUp makes the backup of the running system in a data directory.
+func (a *Adoption) BackUp(ctx context.Context, data string) error {
+	return a.with(ctx, data, forOneBackup, func(in *backup.Installation, store backup.Store) error {
+		if err := awaitCompleteBackups(ctx, in); err != nil {
+			return err
+		}
+		made, err := in.Take(ctx, store)
+		if err != nil {
+			return err
+		}
+		return made.Lacks
+	})
+}
+
+// levelWaitMax bounds the rise of the level in a system that does not delay it.
+const levelWaitMax = time.Minute
+
+// awaitCompleteBackups waits for the level from which backups contain accounts and access keys.
+func awaitCompleteBackups(ctx context.Context, in *backup.Installation) error {
+	ctx, cancel := context.WithTimeout(ctx, levelWaitMax)
+	defer cancel()
+	for {
+		status, err := in.Catalog.Status(ctx)
+		if err != nil || status.Level >= feature.CatalogBackups {
+			return err
+		}
+		if err := node.Wait(ctx, in.Host.Clock, access.LookEvery); err != nil {
+			return fmt.Errorf("the level stays at %d (%s): %w", status.Level, status.LevelNote, err)
+		}
+	}
+}
+
+// Restore restores the backup into the running system in a data directory, and says how much that was.
+func (a *Adoption) Restore(ctx context.Context, data string) (summary string, err error) {
+	err = a.with(ctx, data, forReading, func(in *backup.Installation, store backup.Store) error {
+		// Nothing was delivered after the backup, so at-most-once queues keep their messages.
+		options := backup.RestoreOptions{TakeOver: true, Early: true, AtMostOnce: true, Temporary: true}
+		options.CheckSettings = levelCheck(in.Say)
+		done, err := in.Restore(ctx, store, options)
+		if err != nil {
+			return err
+		}
+		if len(done.Failures) > 0 {
+			sayFailures(a.Global, done.Failures)
+			first := done.Failures[0]
+			return fmt.Errorf("%s: %s", first.Name, first.Cause)
+		}
+		summary = cli.Count(done.Messages, "message") + " in " + cli.Count(done.Queues, "queue")
+		return nil
+	})
+	return summary, err
+}
+
+func (a *Adoption) with(ctx context.Context, data string, use purpose,
+	do func(*backup.Installation, backup.Store) error) error {
+	admin, err := access.Open(a.Global, &cli.ClusterFlags{Data: data, ForAdoption: true})
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	return reach(admin, nil, func(in *backup.Installation) error {
+		in.Say = func(text string) { a.Log.Debug("adoption", "note", text) } // they are about lost clusters
+		in.Count = func(string, int64, int64) {}
+		store, err := openPlace(ctx, a.Global, a.Backup, use, in.Say)
+		if err != nil {
+			return err
+		}
+		return do(in, store)
+	})
+}
