@@ -62,10 +62,17 @@ const (
 
 var errNoSubscription = &sns.Error{Code: sns.NotFound, Message: "Subscription does not exist"}
 
+// snsInARN matches the beginning of an ARN of SNS.
+var snsInARN = regexp.MustCompile(`^(arn:[^:]*:)sns:`)
+
 // subscribe answers Subscribe. Another request for the same endpoint may come in between, and then it begins again.
 func (s *Service) subscribe(
 	ctx context.Context, c *Caller, q *sns.SubscribeRequest,
 ) (response protocol.Response, err error) {
+	// LocalStack accepts the ARN of a queue with sns in place of sqs, and setup scripts rely on that.
+	if s.frontend.Policies.Accounts() == nil && q.Protocol == protocolSQS {
+		q.Endpoint.Value = snsInARN.ReplaceAllString(q.Endpoint.Value, "${1}sqs:")
+	}
 	for range changesMax {
 		var exists *metadata.QueueExistsError
 		if response, err = s.subscribeOnce(ctx, c, q); !errors.As(err, &exists) {
