@@ -35,7 +35,7 @@ type caller struct {
 	operation extension.Operation
 	// pinnedQueue, if set, restricts the request to this queue. It fails if another queue has taken the name.
 	pinnedQueue *catalog.Queue
-	// operator names an operator at the web console. No policy applies to operators.
+	// operator names an operator at the web console, or within this process. No policy applies to operators.
 	operator string
 	// visitAction is the action that a visitor of the web console has asked for. It is "" for all other callers.
 	visitAction string
@@ -126,6 +126,7 @@ func (s *Server) newCaller(r *http.Request) caller {
 		requestState: requestState{account: s.config.DefaultAccount, trace: traceOf(r.Header)},
 		remote:       r.RemoteAddr, claimedKeyID: signingKey(r.Header.Get("Authorization")),
 		invocationID: r.Header.Get("Amz-Sdk-Invocation-Id")}
+	c.operator = operatorOf(r)
 	if s.config.BehindHTTPProxy {
 		c.remote = "" // it is the proxy's
 	}
@@ -173,7 +174,7 @@ func traceOf(header http.Header) string {
 
 // parseCredentials reads the claim of a request's sender. The result is nil if the server is not protected.
 func (s *Server) parseCredentials(r *http.Request) (*auth.Claim, *auth.Key, error) {
-	if s.identities == nil {
+	if s.identities == nil || operatorOf(r) != "" {
 		return nil, nil, nil
 	}
 	claim, err := auth.Parse(r, s.host.Clock.Now())

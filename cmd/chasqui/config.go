@@ -108,6 +108,13 @@ func (c *configFile) tryCommands(app *kong.Application, path string) (found []er
 			found = append(found, err)
 			continue
 		}
+		for _, flag := range parsed.Flags() {
+			if err := daemon.CheckQueueFiles(c.global, flag); errors.Is(err, fs.ErrNotExist) { // it may be for another machine
+				missing = append(missing, fmt.Sprintf("chasqui %s also needs the file of --queues: %v", command.Name, err))
+			} else if err != nil {
+				found = append(found, fmt.Errorf("%s: %w", command.Name, err))
+			}
+		}
 		for _, file := range issuerKeyFiles(parsed) {
 			if err := daemon.CheckIssuerKeys(c.global, file); errors.Is(err, fs.ErrNotExist) { // it may be for another machine
 				missing = append(missing, fmt.Sprintf("chasqui %s also needs the file %s", command.Name, file))
@@ -135,8 +142,12 @@ func issuerKeyFiles(parsed *kong.Context) []string {
 // unusedVariables returns an error for each variable that has the name of a flag of a command, if the flag does not
 // take its value from there.
 func unusedVariables(ctx *kong.Context, command *kong.Node) (found []error) {
-	if isServer(command) {
-		return nil // which takes all its flags from there
+	if isServer(command) { // which takes all its flags from there
+		name := variableOf("queues")
+		if err := unusedQueues(command, name); err != nil && os.Getenv(name) != "" {
+			return []error{err}
+		}
+		return nil
 	}
 	for _, flag := range slices.Concat(command.AllFlags(false)...) {
 		name := variableOf(flag.Name)
@@ -147,6 +158,20 @@ func unusedVariables(ctx *kong.Context, command *kong.Node) (found []error) {
 		}
 	}
 	return found
+}
+
+// unusedQueues returns a warning if a source declares queues for a server that does not create them, and otherwise nil.
+// That is no mistake, because hosts with different roles can share their settings.
+func unusedQueues(command *kong.Node, source string) error {
+	at := slices.IndexFunc(command.Flags, func(flag *kong.Flag) bool { return flag.Name == "queues" })
+	switch {
+	case at < 0 && isServer(command):
+		return fmt.Errorf("chasqui %s does not create what %s declares: run chasqui queue apply when the cluster is ready",
+			command.Name, source)
+	case command.Name == "exam":
+		return fmt.Errorf("chasqui exam does not create what %s declares: give --queues on the command line", source)
+	}
+	return nil
 }
 
 // misspeltVariables returns an error for each variable whose name is nearly that of a setting. Others are not ours:

@@ -27,6 +27,7 @@ const configBytesMax = 1 << 20
 type configFile struct {
 	global  *cli.Global    // has the value of --config by the time of the first Resolve
 	content map[string]any // nil until the file is loaded
+	text    []byte
 }
 
 var _ kong.Resolver = (*configFile)(nil)
@@ -44,7 +45,7 @@ func (c *configFile) load(path string) error {
 	if err != nil {
 		return fmt.Errorf("YAML: %w", err)
 	}
-	c.content = content
+	c.content, c.text = content, text
 	return nil
 }
 
@@ -53,7 +54,11 @@ func (c *configFile) load(path string) error {
 func (c *configFile) mistakes(app *kong.Application) []error {
 	var all []*kong.Flag
 	addFlags(app.Node, &all)
-	return checkSection(app.Node, c.content, all, "of any command")
+	found := checkSection(app.Node, c.content, all, "of any command")
+	for i, err := range found {
+		found[i] = fmt.Errorf("line %d: %w", cli.YAMLLine(c.text, cli.KeysOf(err)...), err)
+	}
+	return found
 }
 
 // checkSection checks what stands below the name of the command n. Names of commands below n have sections of their
@@ -65,17 +70,18 @@ func checkSection(n *kong.Node, section map[string]any, flags []*kong.Flag, of s
 		switch {
 		case child == nil:
 			if err := checkFlag(n, flags, name, section[name], of); err != nil {
-				found = append(found, err)
+				found = append(found, cli.AtKey(name, err))
 			}
 		case !isSection && section[name] != nil:
-			found = append(found, fmt.Errorf("%q is a command: give its flags below it", name))
+			found = append(found, cli.AtKey(name, fmt.Errorf("%q is a command: give its flags below it", name)))
 		default:
 			var all []*kong.Flag
 			for node := child; node != nil; node = node.Parent {
 				all = append(all, node.Flags...)
 			}
-			found = append(found, checkSection(child, inner, all,
-				fmt.Sprintf("of the command %q, below which it stands", name))...)
+			for _, err := range checkSection(child, inner, all, fmt.Sprintf("of the command %q, below which it stands", name)) {
+				found = append(found, cli.AtKey(name, err))
+			}
 		}
 	}
 	return found
@@ -148,12 +154,25 @@ func (c *configFile) open(ctx *kong.Context) error {
 		err = fmt.Errorf("--config %s: %w", path, errors.Join(found...))
 	}
 	if err == nil {
+		c.warnOfUnusedQueues(ctx.Selected(), path)
 		return nil
 	}
 	if other := daemon.RejectEmulatorConfig(c.global, path); other != nil {
 		return fmt.Errorf("--config: %w", other)
 	}
 	return err
+}
+
+// warnOfUnusedQueues warns if the file declares queues or topics that a command does not create.
+func (c *configFile) warnOfUnusedQueues(command *kong.Node, path string) {
+	for _, key := range []string{"queues", "topics"} {
+		if command == nil || c.content[key] == nil {
+			continue
+		}
+		if err := unusedQueues(command, fmt.Sprintf("line %d of %s", cli.YAMLLine(c.text, key), path)); err != nil {
+			fmt.Fprintf(c.global.Stderr, "chasqui: warning: %v\n", err)
+		}
+	}
 }
 
 // Resolve returns the flag's value in the file, or nil.

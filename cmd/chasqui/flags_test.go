@@ -111,7 +111,7 @@ func TestCommandLinesThatCannotBe(t *testing.T) {
 		{[]string{"dev", "--config=" + filepath.Join(t.TempDir(), "missing.yaml")}, "missing.yaml"},
 		{[]string{"dev", "--config=" + writeConfig(t, "dev: [")}, "YAML"},
 		{[]string{"dev", "--config=" + writeConfig(t, "slots: many")},
-			`yaml: slots: expected a valid 64 bit int but got "many"`},
+			`yaml: line 1: slots: expected a valid 64 bit int but got "many"`},
 		{[]string{"dev", "--config=" + writeConfig(t, "sluts: 5")},
 			`"sluts" is not a flag of any command, did you mean "slots"?`},
 		{[]string{"dev", "--config=" + writeConfig(t, "dev: {zone: a}")}, `"zone" is not a flag of the command "dev"`},

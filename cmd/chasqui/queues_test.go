@@ -3,6 +3,8 @@
 package main
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,14 +16,19 @@ func TestApply(t *testing.T) {
 	system := start(t, dev.Listen, dev.RunUntil)
 	defer system.stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	playScript(t, "testdata/apply.txt", newMask(dev.Listen, dev.Data))
+	testdata, err := filepath.Abs("testdata")
+	require.NoError(t, err)
+	mask := newMask(dev.Listen, dev.Data)
+	mask.fixed = strings.NewReplacer(dev.Listen, "ADDRESS", dev.Data, "FOLDER", testdata, "testdata")
+	playScript(t, "testdata/apply.txt", mask)
 }
 
 func TestMistakesInDeclaredQueuesAreFoundBeforeTheStart(t *testing.T) {
 	config := writeConfig(t, "dev:\n  queues:\n    orders:\n      visibiltyTimeout: 60s\n")
 	_, err := parse(t, "dev", "--config="+config)
 	require.EqualError(t, err,
-		"--config "+config+": queues: orders: visibiltyTimeout: a queue has no such setting: did you mean visibilityTimeout?")
+		"--config "+config+": line 4: queues: orders: visibiltyTimeout: a queue has no such setting: "+
+			"did you mean visibilityTimeout?")
 }
 
 // TestSystemsHaveTheirQueuesFromTheStart also where the way to the service is not plain: it asks for a signature and
@@ -41,7 +48,7 @@ func TestSystemsHaveTheirQueuesFromTheStart(t *testing.T) {
 	system = start(t, address, devOf(t, args...).RunUntil)
 	system.stop()
 	require.Contains(t, system.stdout.String(), "queues: 4 created\n")
-	require.Contains(t, system.stderr.String(), "warning: mails: copyTo = audit has no effect")
+	require.Contains(t, system.stderr.String(), ": mails: copyTo = audit has no effect")
 
 	args[len(args)-1] = "--config=" + writeConfig(t, "queues: {orders: {partitions: 7}}")
 	system = start(t, address, devOf(t, args...).RunUntil)

@@ -120,7 +120,7 @@ func (c *DevCommand) forTests() testrun.System {
 
 // RunUntil runs the system until ctx ends.
 func (c *DevCommand) RunUntil(ctx context.Context, g *cli.Global) error {
-	if err := c.readQueues(g); err != nil {
+	if err := c.readQueues(g, &c.apiFlags); err != nil {
 		return err
 	}
 	otherwise := "on"

@@ -54,6 +54,9 @@ type FrontendCommand struct {
 	// complete makes it answer as LocalStack and ElasticMQ do, for "chasqui dev". It is true once the declared queues
 	// exist.
 	complete *atomic.Bool
+	// holdClients, unless it is nil, returns when the connections of clients may be accepted.
+	holdClients func(context.Context)
+	api         *frontend.Server // set by start
 }
 
 // Help is shown by chasqui frontend --help.
@@ -140,6 +143,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	if err != nil {
 		return "", err
 	}
+	c.api = server
 	slots.SetCapacityFunc(server.FreeCapacity)
 	keyServices, err := c.services(g, p.host.Network)
 	if err != nil {
@@ -196,7 +200,12 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		}
 		address = cmp.Or(address, at)
 		p.watchEntrance(at)
-		p.run("frontend-server", func() error { return server.Serve(listener) })
+		p.run("frontend-server", func() error {
+			if c.holdClients != nil && !strings.HasPrefix(at, node.LocalPrefix) { // the balancer's check must not wait
+				c.holdClients(p.host.Tasks.Context())
+			}
+			return server.Serve(listener)
+		})
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
 	p.setup.frontend.Store(c.describeSetup(keyring != nil))

@@ -7,6 +7,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -18,8 +20,8 @@ import (
 	"chasqui/node"
 )
 
-// queueFlags declare the queues that a system has from its start: flags of dev and up. Frontends have none: they know
-// no access key, and several would have to agree.
+// queueFlags declare the queues that a system has from its start: flags of serve, dev, up and exam. Hosts with a
+// single role have none.
 type queueFlags struct {
 	Queues declaredQueues `help:"File with queues to create and change at each start (chasqui queue apply --help). May be repeated. The file of --config can have them itself, below queues." placeholder:"FILE" complete:"file"`
 	Topics declaredTopics `help:"The same for topics, below topics in the file of --config." hidden:""`
@@ -75,9 +77,25 @@ func RejectEmulatorConfig(g *cli.Global, path string) error {
 	return queuefile.AsConfig(path, text)
 }
 
-// readQueues reads the files, if there are any. It is called before anything is started, so that mistakes in them are
-// found first.
-func (f *queueFlags) readQueues(g *cli.Global) (err error) {
+// declaresQueues reports whether any of the flags is given.
+func (f *queueFlags) declaresQueues() bool {
+	return f.Queues.file != nil || len(f.Queues.paths) > 0 || len(f.Topics) > 0
+}
+
+// readQueues reads the files, if there are any, and warns of their settings that differ from the server's flags. It is
+// called before anything is started, so that mistakes in the files are found first.
+func (f *queueFlags) readQueues(g *cli.Global, server *apiFlags) error {
+	if err := f.loadQueues(g); err != nil || f.Queues.file == nil {
+		return err
+	}
+	return queues.Warn(g, f.Queues.file, map[string]string{
+		queuefile.FlagAccount: server.Account, queuefile.FlagRegion: server.Region,
+		queuefile.FlagCreateQueues: strconv.FormatBool(server.CreateQueues),
+	})
+}
+
+// loadQueues is readQueues without the warnings.
+func (f *queueFlags) loadQueues(g *cli.Global) (err error) {
 	if len(f.Queues.paths) > 0 {
 		f.Queues.file, err = queues.Read(g, f.Queues.paths...)
 	}
@@ -88,8 +106,18 @@ func (f *queueFlags) readQueues(g *cli.Global) (err error) {
 	return err
 }
 
+// CheckQueueFiles returns the first mistake in the files of a flag, if the flag is --queues.
+func CheckQueueFiles(g *cli.Global, flag *kong.Flag) error {
+	declared, _ := flag.Target.Interface().(declaredQueues)
+	_, err := queues.Read(g, declared.paths...)
+	return err
+}
+
 // applyMax bounds how long a system tries to have its declared queues before it is announced without them.
 const applyMax = 30 * time.Second
+
+// applyPause is the time between two attempts while the service is unavailable.
+const applyPause = applyMax / 10
 
 // applyQueues creates and changes the declared queues of a system that answers at an address. local says how clients
 // reach it. If the service is not available, it tries again until applyMax. If not everything can be done, the system
@@ -102,7 +130,7 @@ func (f *queueFlags) applyQueues(ctx context.Context, host node.Host, g *cli.Glo
 	if !encrypted {
 		local.Endpoint = "http://localhost" // --public-url may be the address of a proxy that encrypts
 	}
-	dial := func(ctx context.Context) (net.Conn, error) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := host.Network.Dial(ctx, address)
 		if err != nil || !trusted.Includes(conn.LocalAddr()) {
 			return conn, err
@@ -118,11 +146,12 @@ func (f *queueFlags) applyQueues(ctx context.Context, host node.Host, g *cli.Glo
 		}
 		return conn, nil
 	}
+	connect := func(t *http.Transport) { t.DialContext = dial }
 	bounded, cancel := context.WithTimeout(ctx, applyMax)
 	defer cancel()
-	err := queues.Apply(bounded, g, &local, dial, f.Queues.file)
-	for cli.ExitCode(err, 0) == cli.ExitUnavailable && node.Wait(bounded, host.Clock, applyMax/10) == nil {
-		err = queues.Apply(bounded, g, &local, dial, f.Queues.file)
+	err := queues.Apply(bounded, g, &local, connect, f.Queues.file)
+	for cli.ExitCode(err, 0) == cli.ExitUnavailable && node.Wait(bounded, host.Clock, applyPause) == nil {
+		err = queues.Apply(bounded, g, &local, connect, f.Queues.file)
 	}
 	if err != nil && ctx.Err() == nil {
 		host.Log.Error("not all queues are as declared; chasqui queue apply does what is left", "error", err)

@@ -53,6 +53,6 @@ func TestApplyingWaitsForTheService(t *testing.T) {
 
 func TestTheQueuesOfSeveralFilesAreCombined(t *testing.T) {
 	dev := parseFlags[DevCommand](t, "--queues=../testdata/queues.yaml", "--queues=../testdata/elasticmq.conf")
-	require.NoError(t, dev.readQueues(&cli.Global{Stderr: io.Discard}))
+	require.NoError(t, dev.readQueues(&cli.Global{Stderr: io.Discard}, &dev.apiFlags))
 	require.Len(t, dev.Queues.file.Queues, 9)
 }

@@ -5,6 +5,8 @@ package daemon
 import (
 	"context"
 
+	"github.com/alecthomas/kong"
+
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/proxyheader"
 	"chasqui/node"
@@ -16,7 +18,16 @@ type queueFlags struct{}
 // RejectEmulatorConfig accepts every file, because a simulated machine knows no emulator.
 func RejectEmulatorConfig(*cli.Global, string) error { return nil }
 
-func (*queueFlags) readQueues(*cli.Global) error { return nil }
+// CheckQueueFiles accepts every flag.
+func CheckQueueFiles(*cli.Global, *kong.Flag) error { return nil }
+
+func (*queueFlags) readQueues(*cli.Global, *apiFlags) error { return nil }
+
+func (*allRoles) readDeclaration() error { return nil }
+
+func (*allRoles) planDeclaration() {}
+
+func (*allRoles) declareQueues(context.Context) {}
 
 func (*queueFlags) applyQueues(context.Context, node.Host, *cli.Global, string, bool, proxyheader.Trusted,
 	cli.Context) {

@@ -44,6 +44,7 @@ type ServeCommand struct {
 	backlogFlags     `embed:""`
 	replicaFlags     `embed:""`
 	adminFlags       `embed:""`
+	queueFlags       `embed:""`
 
 	commands.BackupSchedule `embed:""`
 }
@@ -148,6 +149,9 @@ func (c *ServeCommand) validatePorts() error {
 // Run runs a host until it is told to stop.
 func (c *ServeCommand) Run(g *cli.Global) error {
 	m := &allRoles{ServeCommand: c, global: g}
+	if err := m.readDeclaration(); err != nil {
+		return err
+	}
 	err := m.decide()
 	if err == nil && m.plan.State.Adopts() {
 		if err := m.adopt(); err != nil {

@@ -45,9 +45,13 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 		Endpoint: m.endpoint(), apiFlags: m.apiFlags, proxyFlags: m.proxyFlags,
 		Keyring: filepath.Join(m.Data, keyringFile),
 	}
+	if m.declaration != nil && m.plan.State.HasNoPeers() {
+		frontend.holdClients = m.declaration.holdClients
+	}
 	keyring.Share(p.server)
 	role := p.as(frontendHost)
 	_, err = frontend.start(m.global, role, keyring)
+	m.api = frontend.api
 	return role, err
 }
 

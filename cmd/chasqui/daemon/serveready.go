@@ -73,6 +73,9 @@ func (m *allRoles) tell(ctx context.Context) error {
 	if err := m.awaitCell(ctx); err != nil {
 		return err
 	}
+	if err := m.declaration.awaitEnd(ctx); err != nil {
+		return err
+	}
 	contexts, err := m.global.OpenContexts(true)
 	if err == nil {
 		local := m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data)

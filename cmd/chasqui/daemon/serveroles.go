@@ -9,6 +9,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/lifecycle"
+	"chasqui/frontend"
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/level"
@@ -34,6 +35,9 @@ type allRoles struct {
 	clientsAt string
 	// hasGrown is true once a machine that began alone has seen three hosts vote.
 	hasGrown atomic.Bool
+	// declaration is set by run, and api by startFrontend.
+	declaration *declaration
+	api         *frontend.Server
 }
 
 // run runs the roles of the plan until the process is told to stop.
@@ -53,9 +57,10 @@ func (m *allRoles) run() error {
 	if err := m.describeForCommands(); err != nil {
 		return err
 	}
+	m.planDeclaration()
 	whole := p.as(everyRole)
 	whole.ready = func(ctx context.Context) (bool, string) {
-		return m.judge(func(r *role) (bool, string) { return r.ready(ctx) })
+		return m.declaration.gate(m.judge(func(r *role) (bool, string) { return r.ready(ctx) }))
 	}
 	whole.serves = func(ctx context.Context) (bool, string) {
 		return m.judge(func(r *role) (bool, string) { return r.serving(ctx) })
@@ -65,6 +70,9 @@ func (m *allRoles) run() error {
 	})
 	starting := p.host.Tasks.Group()
 	defer starting.Stop() // before the parts, which it starts
+	if m.declaration != nil {
+		starting.Go("create the declared queues", m.declareQueues)
+	}
 	starting.Go("start all roles", func(ctx context.Context) {
 		err := m.start(ctx)
 		switch {
@@ -204,14 +212,14 @@ func (m *allRoles) startEdge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	frontend, err := m.startFrontend(ctx, keyring)
+	edge, err := m.startFrontend(ctx, keyring)
 	if err != nil {
 		return err
 	}
 	if err := m.startBalancer(); err != nil {
 		return err
 	}
-	p.atStop(frontend.stops.stop) // before the balancer, which brings its last responses to clients
+	p.atStop(edge.stops.stop) // before the balancer, which brings its last responses to clients
 	return nil
 }
 

@@ -71,7 +71,7 @@ func (c *UpCommand) Run(g *cli.Global) error {
 
 // RunUntil runs a local cluster until ctx ends.
 func (c *UpCommand) RunUntil(ctx context.Context, g *cli.Global) error {
-	if err := c.readQueues(g); err != nil {
+	if err := c.readQueues(g, &c.apiFlags); err != nil {
 		return err
 	}
 	if err := c.chooseAuth(c.Listen, "on"); err != nil {

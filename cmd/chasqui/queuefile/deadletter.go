@@ -81,7 +81,7 @@ func declaredDeadLetter(value any) (*DeadLetter, error) {
 		case "maxReceives":
 			var err error
 			if d.MaxReceives, err = wholeNumber(written(value)); err != nil {
-				return nil, fmt.Errorf("%s: %w", key, err)
+				return nil, below(key, err)
 			}
 		default:
 			return nil, fmt.Errorf("%w: there is no setting %s", errDeadLetterForm, key)

@@ -10,18 +10,18 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/queuefile/hocon"
 )
-
-// defaultAccount is the account of queues in ElasticMQ and in chasqui if none is set.
-const defaultAccount = "000000000000"
 
 // elasticMQ reads the section "queues" of a configuration file of ElasticMQ
 // (https://github.com/softwaremill/elasticmq#automatically-creating-queues-on-startup). ElasticMQ ignores what it does
 // not know, and accepts what SQS does not. So both are warnings here, not errors.
 type elasticMQ struct {
-	file  *File
-	names map[string]string // what queues are called, by what the file calls them
+	content *hocon.File
+	file    *File
+	names   map[string]string // what queues are called, by what the file calls them
+	keys    []string          // of the setting that is being read
 }
 
 func readElasticMQ(path string, text []byte, source hocon.Source) (*File, error) {
@@ -29,47 +29,102 @@ func readElasticMQ(path string, text []byte, source hocon.Source) (*File, error)
 	if err != nil {
 		return nil, err
 	}
-	e := &elasticMQ{file: &File{}, names: map[string]string{}}
-	for _, name := range content.Missing {
-		e.warn("it includes %s, which does not exist", name)
+	e := newElasticMQ(content)
+	if err := e.readSettings(); err != nil {
+		return nil, err
 	}
-	if onDemand, err := content.Section("auto-create-queues"); err == nil && onDemand["enabled"] == "true" {
-		e.warn("auto-create-queues has no effect here: start chasqui with --create-queues")
+	if err := e.readQueues(); err != nil {
+		return nil, err
 	}
-	if aws, err := content.Section("aws"); err == nil && aws["accountId"] != nil && aws["accountId"] != defaultAccount {
-		e.warn("aws.accountId has no effect here: start chasqui with --account %v", aws["accountId"])
-	}
-	queues, err := content.Section(Section)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if queues == nil {
-		e.warn("%s declares no queues", path)
-	}
-	for _, written := range slices.Sorted(maps.Keys(queues)) {
-		settings, isObject := queues[written].(map[string]any)
-		if !isObject {
-			return nil, fmt.Errorf("%s: %s: %s: this is not a queue: write %[3]s { }", path, Section, written)
-		}
-		name, err := nameInElasticMQ(written, settings)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %s: %s: %w", path, Section, written, err)
-		}
-		e.names[written] = name
-	}
-	for _, written := range slices.Sorted(maps.Keys(queues)) {
-		if err := e.queue(e.names[written], queues[written].(map[string]any)); err != nil {
-			return nil, fmt.Errorf("%s: %s: %s: %w", path, Section, written, err)
-		}
-	}
-	if err := e.file.complete(); err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", path, Section, err)
+	if len(e.file.Queues) == 0 {
+		e.file.Warnings = append(e.file.Warnings, path+" declares no queues")
 	}
 	return e.file, nil
 }
 
+func newElasticMQ(content *hocon.File) *elasticMQ {
+	e := &elasticMQ{content: content, file: &File{}, names: map[string]string{}}
+	for _, missing := range content.Missing {
+		e.file.Warnings = append(e.file.Warnings,
+			fmt.Sprintf("%s: it includes %s, which does not exist", missing.Position, missing.Name))
+	}
+	return e
+}
+
+// The sections with settings that matter to every server that has the queues.
+const awsSection, autoCreateSection = "aws", "auto-create-queues"
+
+// readSettings reads the account, the region, and whether queues are created on demand.
+func (e *elasticMQ) readSettings() error {
+	aws, err := e.content.Section(awsSection)
+	if err != nil {
+		e.file.Warnings = append(e.file.Warnings, fmt.Sprintf("%v, so the region and the account have no effect", err))
+	}
+	add := func(flag, key string) {
+		value, _ := aws[key].(string)
+		e.file.addSetting(Setting{flag, value, e.content.Position(awsSection, key), awsSection + "." + key})
+	}
+	if aws["accountId"] != nil { // the older key wins, as in ElasticMQ
+		add(FlagAccount, "accountId")
+	} else {
+		add(FlagAccount, "account-id")
+	}
+	add(FlagRegion, "region")
+	onDemand, err := e.content.Section(autoCreateSection)
+	if err != nil {
+		return err
+	}
+	enabled, err := isTrue(onDemand["enabled"])
+	if err != nil {
+		return e.locate(below(autoCreateSection, below("enabled", err)))
+	}
+	if enabled {
+		e.file.addSetting(Setting{FlagCreateQueues, "true", e.content.Position(autoCreateSection), autoCreateSection})
+	}
+	return nil
+}
+
+// readQueues reads the section "queues".
+func (e *elasticMQ) readQueues() error {
+	queues, err := e.content.Section(Section)
+	if err != nil {
+		return err
+	}
+	all := slices.Sorted(maps.Keys(queues))
+	for _, written := range all {
+		settings, isObject := queues[written].(map[string]any)
+		if !isObject {
+			return e.locate(below(Section, below(written, fmt.Errorf("this is not a queue: write %s { }", written))))
+		}
+		if e.names[written], err = nameInElasticMQ(written, settings); err != nil {
+			return e.locate(below(Section, below(written, err)))
+		}
+	}
+	for _, written := range all {
+		q, err := e.queue(e.names[written], queues[written].(map[string]any), Section, written)
+		if err != nil {
+			return e.locate(below(Section, below(written, err)))
+		}
+		e.file.Queues = append(e.file.Queues, *q)
+	}
+	if err := e.file.complete(); err != nil {
+		name := cli.KeysOf(err)[0]
+		if queues[name] == nil {
+			name = strings.TrimSuffix(name, fifoEnd)
+		}
+		return fmt.Errorf("%s: %s: %w", e.content.Position(Section, name), Section, err)
+	}
+	return nil
+}
+
+// locate adds to an error the position of the keys with which it is marked.
+func (e *elasticMQ) locate(err error) error {
+	return fmt.Errorf("%s: %w", e.content.Position(cli.KeysOf(err)...), err)
+}
+
+// warn adds a warning about the setting that is being read.
 func (e *elasticMQ) warn(format string, values ...any) {
-	e.file.Warnings = append(e.file.Warnings, fmt.Sprintf(format, values...))
+	e.file.Warnings = append(e.file.Warnings, e.content.Position(e.keys...)+": "+fmt.Sprintf(format, values...))
 }
 
 // nameInElasticMQ returns what ElasticMQ calls a queue: it adds .fifo to the name of a FIFO queue.
@@ -79,7 +134,7 @@ func nameInElasticMQ(written string, settings map[string]any) (string, error) {
 	}
 	fifo, err := isTrue(settings["fifo"])
 	if err != nil {
-		return "", fmt.Errorf("fifo: %w", err)
+		return "", below("fifo", err)
 	}
 	if fifo && !isFIFO(written) {
 		return written + fifoEnd, nil
@@ -116,20 +171,20 @@ var timesInElasticMQ = map[string]string{
 	"receiveMessageWait": "ReceiveMessageWaitTimeSeconds", "messageRetentionPeriod": "MessageRetentionPeriod",
 }
 
-// queue reads one queue.
-func (e *elasticMQ) queue(name string, settings map[string]any) error {
-	q := Queue{Name: name, Attributes: map[string]string{}}
+// queue reads the settings of one queue, which the file has below the given keys.
+func (e *elasticMQ) queue(name string, settings map[string]any, keys ...string) (*Queue, error) {
+	q := &Queue{Name: name, Attributes: map[string]string{}}
 	// so that of both forms of a key the older one wins, as in ElasticMQ
 	for _, written := range slices.Sorted(maps.Keys(settings)) {
 		if settings[written] == nil { // HOCON's null is as good as nothing
 			continue
 		}
-		if err := e.setting(&q, keyIn1(written), settings[written]); err != nil {
-			return fmt.Errorf("%s: %w", written, err)
+		e.keys = append(slices.Clip(keys), written)
+		if err := e.setting(q, keyIn1(written), settings[written]); err != nil {
+			return nil, below(written, err)
 		}
 	}
-	e.file.Queues = append(e.file.Queues, q)
-	return nil
+	return q, nil
 }
 
 func (e *elasticMQ) setting(q *Queue, key string, value any) error {

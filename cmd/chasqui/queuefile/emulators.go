@@ -97,7 +97,7 @@ func errForm(path, form string) error {
 
 // snsFile is what local-sns (https://github.com/jameskbride/local-sns) and the older s12v/sns have in db.json.
 type snsFile struct {
-	Topics        []struct{ Name string }
+	Topics        []struct{ Name, ARN string }
 	Subscriptions []struct {
 		TopicARN               string `json:"topicArn"`
 		Endpoint               string
@@ -112,7 +112,9 @@ func readSNS(path string, text []byte) (*File, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	file, topics := &File{}, map[string]*Topic{}
+	in := yamlFile{path, text}
 	for _, t := range content.Topics {
+		file.addSettingsOfARN(in.position(TopicSection, t.ARN), t.ARN)
 		topics[t.Name] = &Topic{Name: t.Name, Attributes: map[string]string{}}
 	}
 	for _, s := range content.Subscriptions {
@@ -146,7 +148,7 @@ func readSNS(path string, text []byte) (*File, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		if !topicName.MatchString(name) {
-			return nil, fmt.Errorf("%s: %q cannot be the name of a topic", path, name)
+			return nil, fmt.Errorf("%s: %q cannot be the name of a topic", in.position(TopicSection, name), name)
 		}
 		file.Topics = append(file.Topics, *topics[name])
 	}

@@ -14,7 +14,7 @@ import (
 // goAWS is an environment in the configuration file of GoAWS (https://github.com/Admiral-Piett/goaws). The names of
 // members may have any case there, as in JSON.
 type goAWS struct {
-	AccountID              string
+	AccountID, Region      string
 	QueueAttributeDefaults map[string]any
 	Queues                 []map[string]any
 	Topics                 []struct {
@@ -54,7 +54,7 @@ func readGoAWS(path string, text []byte) (*File, error) {
 	if content[chosen] == nil {
 		chosen = names[0]
 	}
-	file := &File{}
+	file, in := &File{}, yamlFile{path, text}
 	warn := func(format string, values ...any) {
 		file.Warnings = append(file.Warnings, fmt.Sprintf(format, values...))
 	}
@@ -64,17 +64,16 @@ func readGoAWS(path string, text []byte) (*File, error) {
 	}
 	encoded, err := json.Marshal(content[chosen])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", path, chosen, err)
+		return nil, in.locate(below(chosen, err))
 	}
 	var e goAWS
 	decoder := json.NewDecoder(bytes.NewReader(encoded))
 	decoder.UseNumber()
 	if err := decoder.Decode(&e); err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", path, chosen, err)
+		return nil, in.locate(below(chosen, err))
 	}
-	if e.AccountID != "" && e.AccountID != defaultAccount {
-		warn("AccountId has no effect here: start chasqui with --account %s", e.AccountID)
-	}
+	file.addSetting(Setting{FlagAccount, e.AccountID, in.position(chosen, e.AccountID), "AccountId"})
+	file.addSetting(Setting{FlagRegion, e.Region, in.position(chosen, e.Region), "Region"})
 	add := func(name string, settings map[string]any) {
 		if slices.ContainsFunc(file.Queues, func(q Queue) bool { return q.Name == name }) {
 			return
@@ -107,7 +106,7 @@ func readGoAWS(path string, text []byte) (*File, error) {
 	for _, t := range e.Topics {
 		topic := Topic{Name: t.Name, Attributes: map[string]string{}}
 		if !topicName.MatchString(t.Name) {
-			return nil, fmt.Errorf("%s: %q cannot be the name of a topic", path, t.Name)
+			return nil, fmt.Errorf("%s: %q cannot be the name of a topic", in.position(chosen, t.Name), t.Name)
 		}
 		for _, s := range t.Subscriptions {
 			one := Subscription{Subscriber: s.QueueName, Raw: s.Raw, Filter: s.FilterPolicy}
@@ -125,5 +124,8 @@ func readGoAWS(path string, text []byte) (*File, error) {
 		file.Topics = append(file.Topics, topic)
 	}
 	slices.SortFunc(file.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
-	return file, file.complete()
+	if err := file.complete(); err != nil {
+		return nil, in.locate(cli.AtKey(chosen, err))
+	}
+	return file, nil
 }

@@ -9,6 +9,7 @@
 package queuefile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -40,6 +41,8 @@ type File struct {
 	Topics []Topic
 	// Warnings say what the file asks for and does not get. Each is a sentence without a full stop.
 	Warnings []string
+	// Settings are about the server. Whoever applies the file must honor them, or report [File.UnusedSettings].
+	Settings []Setting
 }
 
 // Read reads the text of a file. path says in which form it is, unless the text does, and where included files are.
@@ -54,13 +57,14 @@ func Read(path string, text []byte, source hocon.Source) (*File, error) {
 	case formScript, formTerraform, formTemplate:
 		return nil, errForm(path, form)
 	}
-	content, err := cli.ReadYAML(text, "topics/*/subscriptions")
+	content, err := cli.ReadYAML(text, "topics/*/subscriptions", FlagAccount)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	in := yamlFile{path, text}
 	for _, name := range slices.Sorted(maps.Keys(content)) { // others may be flags: the file can be that of --config
 		if meant := strings.ToLower(strings.TrimSpace(name)); meant != name && (meant == Section || meant == TopicSection) {
-			return nil, fmt.Errorf("%s: write %q, not %q", path, meant, name)
+			return nil, fmt.Errorf("%s: write %q, not %q", in.position(name), meant, name)
 		}
 	}
 	queues, someQueues := content[Section]
@@ -71,12 +75,17 @@ func Read(path string, text []byte, source hocon.Source) (*File, error) {
 	file := &File{}
 	if someQueues {
 		if file, err = Declared(queues); err != nil {
-			return nil, fmt.Errorf("%s: %s: %w", path, Section, err)
+			return nil, in.locate(below(Section, err))
 		}
 	}
 	if someTopics {
 		if file.Topics, err = DeclaredTopics(topics); err != nil {
-			return nil, fmt.Errorf("%s: %s: %w", path, TopicSection, err)
+			return nil, in.locate(below(TopicSection, err))
+		}
+	}
+	for _, flag := range []string{FlagAccount, FlagRegion} {
+		if value, isText := content[flag].(string); isText {
+			file.addSetting(Setting{flag, value, in.position(flag), flag})
 		}
 	}
 	return file, nil
@@ -87,6 +96,7 @@ func Join(files []*File) (*File, error) {
 	all := &File{}
 	for _, file := range files {
 		all.Warnings = append(all.Warnings, file.Warnings...)
+		all.Settings = append(all.Settings, file.Settings...)
 		all.Topics = append(all.Topics, file.Topics...)
 		for _, q := range file.Queues {
 			if q.Source == "" { // another file may declare it
@@ -102,6 +112,9 @@ const Section = "queues"
 
 // queueName is what SQS accepts.
 var queueName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,80}$`)
+
+// accountNumber is what AWS and chasqui accept as an account.
+var accountNumber = regexp.MustCompile(`^[0-9]{12}$`)
 
 const fifoEnd = ".fifo"
 
@@ -119,7 +132,7 @@ func Declared(value any) (*File, error) {
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		q, err := declaredQueue(name, queues[name])
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return nil, below(name, err)
 		}
 		file.Queues = append(file.Queues, *q)
 	}
@@ -153,7 +166,7 @@ func declaredQueue(name string, value any) (*Queue, error) {
 			err = errors.New("the queue has this setting twice, by two names")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
+			return nil, below(key, err)
 		}
 	}
 	return q, nil
@@ -171,10 +184,10 @@ func tags(value any) (map[string]string, error) {
 	for key, value := range given {
 		text, isText := value.(string)
 		if value == nil {
-			return nil, fmt.Errorf("%s: %w", key, errNoValue)
+			return nil, below(key, errNoValue)
 		}
 		if !isText {
-			return nil, fmt.Errorf("%s: the value of a tag is a text: put it into quotes", key)
+			return nil, below(key, errors.New("the value of a tag is a text: put it into quotes"))
 		}
 		read[key] = text
 	}
@@ -199,10 +212,10 @@ func (f *File) complete() error {
 	for i := 0; i < len(f.Queues); i++ { // which grows
 		q := &f.Queues[i]
 		if err := CheckName(q.Name); err != nil {
-			return err
+			return cli.AtKey(cmp.Or(q.Source, q.Name), err)
 		}
 		if err := q.check(); err != nil {
-			return fmt.Errorf("%s: %w", q.Name, err)
+			return below(q.Name, err)
 		}
 		if d := q.DeadLetter; d != nil && d.Name != "" && !names[d.Name] {
 			names[d.Name] = true
@@ -212,7 +225,7 @@ func (f *File) complete() error {
 	slices.SortFunc(f.Queues, func(a, b Queue) int { return strings.Compare(a.Name, b.Name) })
 	for i := 1; i < len(f.Queues); i++ {
 		if name := f.Queues[i].Name; name == f.Queues[i-1].Name {
-			return fmt.Errorf("%s: the queue is declared twice", name)
+			return below(name, errors.New("the queue is declared twice"))
 		}
 	}
 	return nil

@@ -66,7 +66,7 @@ func TestDeadLetterQueues(t *testing.T) {
 func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ text, says string }{
 		{"queus: {a: }", `a.yaml declares no queues: they stand below "queues:"`},
-		{"queues: [a, b]", "a.yaml: queues: give the name of each queue, a colon"},
+		{"queues: [a, b]", "a.yaml, line 1: queues: give the name of each queue, a colon"},
 		{"queues: {a: 5}", "queues: a: 5 is not a setting"},
 		{"queues: {a b: }", `"a b" cannot be the name of a queue`},
 		{"queues: {a: {deadLetterQueue: x}}", "a: deadLetterQueue: a queue has no such setting. There are: contentBased"},
@@ -101,8 +101,8 @@ func TestMistakes(t *testing.T) {
 		require.ErrorContains(t, err, c.says, c.text)
 	}
 	for _, c := range []struct{ text, says string }{
-		{"a = 5", "a.conf: queues: a: this is not a queue: write a { }"},
-		{"a.fifo { }", `a.conf: queues: a: a name with a dot needs quotes: "a.fifo" { ... }`},
+		{"a = 5", "a.conf, line 1: queues: a: this is not a queue: write a { }"},
+		{"a.fifo { }", `a.conf, line 1: queues: a: a name with a dot needs quotes: "a.fifo" { ... }`},
 		{"a { fifo = perhaps }", "a: fifo: it can be true or false, not perhaps"},
 		{"a { delay = soon }", `a: delay: "soon" is not a time`},
 		{"a { delay = 1 hour }", "it can be 0 to 900 seconds, not 3600"},
@@ -134,7 +134,7 @@ func TestElasticMQ(t *testing.T) {
 			"standard input declares no queues"},
 		{
 			"another account", "aws { accountId = 123456789012 }", nil,
-			"aws.accountId has no effect here: start chasqui with --account 123456789012\nstandard input declares no queues",
+			"standard input declares no queues\naws.accountId has no effect here: start chasqui with --account 123456789012",
 		},
 		{
 			"settings of version 1",
@@ -201,12 +201,13 @@ func TestElasticMQ(t *testing.T) {
 			}
 		}
 		require.Equal(t, c.queues, file.Queues, c.name)
-		require.Equal(t, c.warnings, strings.Join(file.Warnings, "\n"), c.name)
+		warnings := strings.Join(allWarnings(file), "\n")
+		require.Equal(t, c.warnings, strings.ReplaceAll(warnings, "standard input, line 2: ", ""), c.name)
 	}
-	file, err := read("a.conf", "include \"b.conf\"\nauto-create-queues { enabled = true }\nqueues { }")
+	file, err := read("a.conf", "include \"b.conf\"\nauto-create-queues { enabled = true }\nqueues { a {} }")
 	require.NoError(t, err)
-	require.Equal(t, []string{"it includes b.conf, which does not exist",
-		"auto-create-queues has no effect here: start chasqui with --create-queues"}, file.Warnings)
+	require.Equal(t, []string{"a.conf, line 1: it includes b.conf, which does not exist",
+		"a.conf, line 2: auto-create-queues has no effect here: start chasqui with --create-queues"}, allWarnings(file))
 }
 
 // TestWhatServicesLeaveOut: an attribute that is not shown has its usual value, and JSON may be written differently.
@@ -352,10 +353,10 @@ Dev:
 		}}}, file.Topics)
 	require.Equal(t, []string{
 		"goaws.yaml: only the environment Local is read, and not Dev",
-		"AccountId has no effect here: start chasqui with --account 100010001000",
 		"small: MaximumMessageSize has no effect: it can be 1024 to 1048576 bytes, not 128",
 		"news: f gets nothing, because topics send to queues and HTTP servers only",
-	}, file.Warnings)
+		"goaws.yaml, line 5: AccountId has no effect here: start chasqui with --account 100010001000",
+	}, allWarnings(file))
 	require.ErrorContains(t, AsConfig("goaws.yaml", []byte(text)), "a configuration file of GoAWS: give it with --queues")
 }
 
@@ -393,7 +394,7 @@ func TestNamesAndDatesStayAsTheyAreWritten(t *testing.T) {
 		file, err = read("goaws.yaml", "Local:\n  AccountId: "+account+"\n  Queues:\n    - Name: 007\n")
 		require.NoError(t, err)
 		require.Equal(t, "007", file.Queues[0].Name)
-		require.Contains(t, file.Warnings[0], "--account "+account)
+		require.Contains(t, allWarnings(file)[0], "--account "+account)
 	}
 
 	_, err = read("q.yaml", "queues: {a: {}}\nTopics: {b: {}}\n")

@@ -49,7 +49,7 @@ func DeclaredTopics(value any) (topics []Topic, err error) {
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		topic, err := declaredTopic(name, declared[name])
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
+			return nil, below(name, err)
 		}
 		topics = append(topics, *topic)
 	}
@@ -83,7 +83,7 @@ func declaredTopic(name string, value any) (*Topic, error) {
 			}
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
+			return nil, below(key, err)
 		}
 	}
 	return topic, nil
@@ -125,7 +125,7 @@ func declaredSubscriptions(value any) (subscriptions []Subscription, err error) 
 	for _, subscriber := range slices.Sorted(maps.Keys(settings)) {
 		one, err := declaredSubscription(subscriber, settings[subscriber])
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", subscriber, err)
+			return nil, below(subscriber, err)
 		}
 		subscriptions = append(subscriptions, *one)
 	}
@@ -151,7 +151,7 @@ func declaredSubscription(subscriber string, value any) (*Subscription, error) {
 			}
 			var err error
 			if one.Filter, err = anyText(value); err != nil {
-				return nil, fmt.Errorf("%s: %w", key, err)
+				return nil, below(key, err)
 			}
 			one.OfBody = key == "filterBody"
 		default:

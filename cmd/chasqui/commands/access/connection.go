@@ -117,6 +117,9 @@ var advice = map[string]string{
 		"--secret-key or AWS_SECRET_ACCESS_KEY",
 }
 
+// ErrDeletedRecently means that a queue cannot be created yet.
+var ErrDeletedRecently = errors.New("try again when the name of the deleted queue is free")
+
 // Explain says in one line what went wrong with a request about something, and what can be done.
 func (c *Connection) Explain(what string, err error) error {
 	var api smithy.APIError
@@ -140,6 +143,8 @@ func (c *Connection) Explain(what string, err error) error {
 		switch {
 		case NoSuchQueue[api.ErrorCode()]:
 			return cli.NotFound("%s", text)
+		case strings.HasSuffix(api.ErrorCode(), "QueueDeletedRecently"):
+			return fmt.Errorf("%s: %w", text, ErrDeletedRecently)
 		case status == http.StatusPreconditionFailed:
 			return fmt.Errorf("%s: %w", text, ErrChanged)
 		case status >= http.StatusInternalServerError:

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
 )
 
@@ -29,6 +31,7 @@ type appliedQueue struct {
 	Changes []queuefile.Difference `json:"changes,omitempty"`
 	Error   string                 `json:"error,omitempty"`
 
+	cause    error           // of Error
 	source   string          // see queuefile.Queue
 	left     queuefile.Queue // what differs from the declaration
 	policies queuefile.Queue // what a new queue gets when its account is known
@@ -92,6 +95,8 @@ func (a *applied) show(ctx context.Context, g *cli.Global, form, advice string) 
 	case counts[stateUnknown] > 0:
 		return cli.Unavailable("the service did not answer, and %d of %d %s may not be as declared; the same again does "+
 			"only what is left", left, all, what)
+	case slices.ContainsFunc(a.Queues, func(q appliedQueue) bool { return errors.Is(q.cause, access.ErrDeletedRecently) }):
+		return fmt.Errorf("%d of %d %s are not as declared: %w", left, all, what, access.ErrDeletedRecently)
 	case left > 0:
 		return fmt.Errorf("%d of %d %s are not as declared: %s", left, all, what, advice)
 	}

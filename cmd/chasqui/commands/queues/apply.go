@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
+	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
@@ -46,7 +47,7 @@ Attributes have the names of the SQS API, or the same with a small first letter.
 delivery, deletionProtection, partitions, pushUrl, pushFormat, pushBatchSize, pushConcurrency, pushTimeout, and those of logs:
 retention, retentionPeriod, retentionBytes, log and start. "dlq: none" removes the dead-letter queue. The files of ElasticMQ, GoAWS and
 local-sns are read too, and warnings say what SQS and SNS lack.
-"chasqui dev" and "chasqui up" do all this at each start with --queues FILE, or with "queues:" in the file of --config.
+"chasqui serve", "dev" and "up" do all this at each start with --queues FILE, or with "queues:" in the file of --config.
 
 Examples:
 
@@ -65,12 +66,16 @@ func (c *applyCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return err
 	}
+	assumed := map[string]string{queuefile.FlagAccount: "000000000000", queuefile.FlagRegion: q.Region}
+	if err := Warn(g, file, assumed); err != nil {
+		return err
+	}
 	ctx, release := cli.UntilSignal()
 	defer release()
 	return apply(ctx, &q.Service, g, file, c.DryRun)
 }
 
-// Read reads files that declare queues, and warns of what they ask for in vain.
+// Read reads files that declare queues.
 func Read(g *cli.Global, paths ...string) (*queuefile.File, error) {
 	files := make([]*queuefile.File, len(paths))
 	for i, path := range paths {
@@ -78,27 +83,37 @@ func Read(g *cli.Global, paths ...string) (*queuefile.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the declared queues in %s: %w", path, err)
 		}
-		read := func(path string) ([]byte, error) { return cli.ReadText(g, path) }
-		if files[i], err = queuefile.Read(path, text, hocon.Source{ReadFile: read, LookupEnv: os.LookupEnv}); err != nil {
+		if files[i], err = queuefile.Read(path, text, Source(g)); err != nil {
 			return nil, err
 		}
 	}
 	all, err := queuefile.Join(files)
 	if err != nil {
-		return nil, err
-	}
-	for _, warning := range all.Warnings {
-		if _, err := fmt.Fprintln(g.Stderr, "warning:", cli.Plain(warning)); err != nil {
-			return nil, err
-		}
+		return nil, fmt.Errorf("%s: %w", strings.Join(paths, " and "), err)
 	}
 	return all, nil
 }
 
+// Source returns the files and variables to which a file that declares queues can refer.
+func Source(g *cli.Global) hocon.Source {
+	read := func(path string) ([]byte, error) { return cli.ReadText(g, path) }
+	return hocon.Source{ReadFile: read, LookupEnv: os.LookupEnv}
+}
+
+// Warn prints what a file asks for and does not get from a server with the given flags.
+func Warn(g *cli.Global, file *queuefile.File, flags map[string]string) error {
+	for _, warning := range slices.Concat(file.Warnings, file.UnusedSettings(flags)) {
+		if _, err := fmt.Fprintln(g.Stderr, "warning:", cli.Plain(warning)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Apply lets a system on this machine have the queues that a file declares, and shows what it did. local says
-// where the system is and has its key. dial connects to it, whatever the address is.
+// where the system is and has its key. connect makes a transport reach it, whatever the address is.
 func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
-	dial func(ctx context.Context) (net.Conn, error), file *queuefile.File) error {
+	connect func(*http.Transport), file *queuefile.File) error {
 	s := access.Service{Endpoint: local.Endpoint, Region: local.Region, AccessKey: access.AnyKey, SecretKey: access.AnyKey,
 		Timeout: applyTimeout}
 	if local.KeyFile != "" {
@@ -112,7 +127,7 @@ func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
 		return err
 	}
 	s.Transport.Proxy = nil
-	s.Transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }
+	connect(s.Transport)
 	defer s.Transport.CloseIdleConnections()
 	return apply(ctx, &s, g, file, false)
 }

@@ -152,7 +152,7 @@ var errUntried = errors.New("the rest was not tried")
 
 // fail notes that not all could be done for a queue.
 func (q *appliedQueue) fail(state string, why error) {
-	q.Error = why.Error()
+	q.Error, q.cause = why.Error(), why
 	if q.State == stateCreated || q.State == stateChanged {
 		q.Error = q.State + ", but " + q.Error
 	}

@@ -26,29 +26,50 @@ type Source struct {
 // File is a file with all that it includes.
 type File struct {
 	// Missing are the included files that do not exist. HOCON allows that.
-	Missing []string
+	Missing []MissingFile
 
-	root   map[string]any // values are text, nil, map[string]any, []any or *pending
-	source Source
+	// positions has the file and the line at which each key was last set, by the result of keyPath.
+	positions map[string]string
+	root      map[string]any // values are text, nil, map[string]any, []any or *pending
+	source    Source
 }
+
+// MissingFile is an included file that does not exist, with the position of the include.
+type MissingFile struct{ Name, Position string }
 
 // Parse reads the text of a file. Included files are looked for beside its path.
 func Parse(path string, text []byte, source Source) (*File, error) {
-	f := &File{root: map[string]any{}, source: source}
-	return f, f.read(path, text, 0, f.root)
+	f := &File{root: map[string]any{}, source: source, positions: map[string]string{keyPath(nil): path}}
+	return f, f.read(path, text, 0, nil, f.root)
+}
+
+// Position returns the file and the line of nested keys. A key that comes from a reference has the position of the
+// nearest outer key.
+func (f *File) Position(keys ...string) string {
+	for f.positions[keyPath(keys)] == "" && len(keys) > 0 {
+		keys = keys[:len(keys)-1]
+	}
+	return f.positions[keyPath(keys)]
+}
+
+// keyPath joins nested keys, which may contain dots.
+func keyPath(keys []string) string { return strings.Join(keys, "\x00") }
+
+// wrong returns an error about the value of nested keys.
+func (f *File) wrong(keys []string, err error) error {
+	return fmt.Errorf("%s: %s: %w", f.Position(keys...), strings.Join(keys, ": "), err)
 }
 
 // Section returns the object that has a name at the top level, nil if there is none. Objects in it are map[string]any,
-// arrays
-// []any, null is nil, and everything else is text.
+// arrays []any, null is nil, and everything else is text.
 func (f *File) Section(name string) (map[string]any, error) {
-	value, err := f.settle(f.root[name])
+	value, err := f.settle(f.root[name], []string{name})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, err
 	}
 	section, isObject := value.(map[string]any)
 	if !isObject && value != nil {
-		return nil, fmt.Errorf("%s: this is not an object: write %[1]s { ... }", name)
+		return nil, f.wrong([]string{name}, fmt.Errorf("this is not an object: write %s { ... }", name))
 	}
 	return section, nil
 }
@@ -99,12 +120,12 @@ func over(under, value any) any {
 	return value
 }
 
-// settle returns a value without anything pending in it.
-func (f *File) settle(value any) (any, error) {
+// settle returns the value of nested keys without anything pending in it.
+func (f *File) settle(value any, keys []string) (any, error) {
 	if p, isPending := value.(*pending); isPending {
 		var err error
 		if value, err = f.evaluate(p); err != nil {
-			return nil, err
+			return nil, f.wrong(keys, err)
 		}
 		p.busy = true
 		defer func() { p.busy = false }()
@@ -113,9 +134,9 @@ func (f *File) settle(value any) (any, error) {
 	case map[string]any:
 		settled := map[string]any{}
 		for _, name := range slices.Sorted(maps.Keys(value)) {
-			inner, err := f.settle(value[name])
+			inner, err := f.settle(value[name], append(slices.Clip(keys), name))
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
+				return nil, err
 			}
 			if inner != (absent{}) {
 				settled[name] = inner
@@ -126,7 +147,7 @@ func (f *File) settle(value any) (any, error) {
 		settled := slices.Clone(value)
 		for i := range settled {
 			var err error
-			if settled[i], err = f.settle(settled[i]); err != nil {
+			if settled[i], err = f.settle(settled[i], keys); err != nil {
 				return nil, err
 			}
 		}

@@ -65,7 +65,7 @@ func TestValues(t *testing.T) {
 func TestMissingFilesAreNamed(t *testing.T) {
 	file, err := parse(`include "none.conf"`)
 	require.NoError(t, err)
-	require.Equal(t, []string{"none.conf"}, file.Missing)
+	require.Equal(t, []MissingFile{{"none.conf", "conf/a.conf, line 1"}}, file.Missing)
 }
 
 func TestMistakes(t *testing.T) {

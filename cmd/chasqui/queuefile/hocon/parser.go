@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -26,6 +27,9 @@ type parser struct {
 	text  string
 	at    int // index in text of what comes next
 	depth int
+	keys  []string // of the value that is being read
+	// lines counts the line breaks before the index counted, so that a large file is not counted again for each key.
+	lines, counted int
 }
 
 // rest returns what has not been read.
@@ -36,7 +40,14 @@ func (p *parser) next(text string) bool { return strings.HasPrefix(p.rest(), tex
 
 // wrong returns an error about what comes next.
 func (p *parser) wrong(format string, values ...any) error {
-	return fmt.Errorf("%s, line %d: %s", p.path, 1+strings.Count(p.text[:p.at], "\n"), fmt.Sprintf(format, values...))
+	return fmt.Errorf("%s: %s", p.position(), fmt.Sprintf(format, values...))
+}
+
+// position returns the file and the line of what comes next.
+func (p *parser) position() string {
+	p.lines += strings.Count(p.text[p.counted:p.at], "\n")
+	p.counted = p.at
+	return fmt.Sprintf("%s, line %d", p.path, 1+p.lines)
 }
 
 // skip passes over spaces, comments, and the given characters.
@@ -54,9 +65,9 @@ func (p *parser) skip(others string) {
 	}
 }
 
-// read reads a whole file into an object. Its braces may be left out.
-func (f *File) read(path string, text []byte, depth int, into map[string]any) error {
-	p := &parser{file: f, path: path, text: strings.TrimPrefix(string(text), "\ufeff"), depth: depth}
+// read reads a whole file into the object with the given keys. Its braces may be left out.
+func (f *File) read(path string, text []byte, depth int, keys []string, into map[string]any) error {
+	p := &parser{file: f, path: path, text: strings.TrimPrefix(string(text), "\ufeff"), depth: depth, keys: keys}
 	p.skip("\n")
 	if p.next("{") {
 		p.at++
@@ -111,6 +122,11 @@ func (p *parser) field(into map[string]any) error {
 	if err != nil {
 		return err
 	}
+	defer func(outer []string) { p.keys = outer }(p.keys)
+	for _, key := range path {
+		p.keys = append(slices.Clip(p.keys), key)
+		p.file.positions[keyPath(p.keys)] = p.position()
+	}
 	if p.next("+=") {
 		p.at++
 	}
@@ -144,14 +160,14 @@ func (p *parser) include(into map[string]any, how, name string) error {
 	}
 	text, err := p.file.source.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) && !strings.Contains(how, "required(") {
-		p.file.Missing = append(p.file.Missing, name)
+		p.file.Missing = append(p.file.Missing, MissingFile{name, p.position()})
 		return nil
 	}
 	if err != nil {
 		return p.wrong("include %q: %v", name, err)
 	}
 	included := map[string]any{}
-	if err := p.file.read(path, text, p.depth, included); err != nil {
+	if err := p.file.read(path, text, p.depth, p.keys, included); err != nil {
 		return err
 	}
 	for name, value := range included {
@@ -260,8 +276,11 @@ func (p *parser) part() (any, error) {
 			p.at++
 		}
 		path, err := p.names("}")
+		if err != nil {
+			return nil, err
+		}
 		p.at++
-		return reference{path, optional}, err
+		return reference{path, optional}, nil
 	}
 	text := rest
 	if end := strings.IndexAny(rest, notPlain); end >= 0 {

@@ -1,0 +1,124 @@
+//go:build !wasip1
+
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/commands/queues"
+	"chasqui/node"
+)
+
+// How a machine of "chasqui serve" creates its declared queues. Each machine does so at each start, through its own
+// frontend. The machines need not agree on who does it, because every step is idempotent.
+
+const (
+	// readyDelayMax bounds how long declared queues delay the readiness of a machine. It is longer than the default of
+	// --cooldown, and shorter than systemd waits for a start.
+	readyDelayMax = 70 * time.Second
+	// rejectionsMax is how often a declaration is tried that the service rejects. The first rejection can be caused by
+	// another machine that changes the same queue at the same time.
+	rejectionsMax = 3
+	// declarer is who has created the declared queues, according to the audit trail.
+	declarer = "declared queues"
+)
+
+// readDeclaration reads the declared queues, before the machine changes anything.
+func (m *allRoles) readDeclaration() error {
+	if m.Tiebreaker { // it may have the settings of the other machines without their files
+		return nil
+	}
+	if err := m.readQueues(m.global, &m.apiFlags); err != nil {
+		return cli.Misconfigured("%w", err)
+	}
+	return nil
+}
+
+// planDeclaration decides whether the readiness of the machine waits for declared queues.
+func (m *allRoles) planDeclaration() {
+	log := m.process.host.Log
+	switch {
+	case !m.declaresQueues():
+	case m.Tiebreaker:
+		log.Info("a tiebreaker leaves the declared queues to the other machines")
+	case m.Keyring != "" && m.plan.State.Founds():
+		log.Warn("the declared queues are not created at a first start with --keyring, because a backup must be " +
+			"restored before any queue exists; the next start creates those that are still missing")
+	default:
+		m.declaration = newDeclaration()
+	}
+}
+
+// declareQueues creates and changes the declared queues as soon as all roles are ready. Whatever the result is, the
+// machine becomes ready afterwards, because the messages of its other queues must stay available.
+func (m *allRoles) declareQueues(ctx context.Context) {
+	host, d := m.process.host, m.declaration
+	defer d.endFirstAttempt()
+	defer d.end()
+	for !m.rolesAreReady(ctx) {
+		if node.Wait(ctx, host.Clock, readyPause/5) != nil {
+			return
+		}
+	}
+	deadline := host.Clock.Now().Add(readyDelayMax)
+	for rejections, shown := 0, ""; ; {
+		output, err := m.applyDeclaration(ctx)
+		d.endFirstAttempt()
+		if ctx.Err() != nil {
+			return
+		}
+		if output != shown {
+			shown = output
+			_, _ = m.global.Stdout.Write([]byte(output)) // the log has the errors too
+		}
+		isTemporary := cli.ExitCode(err, 0) == cli.ExitUnavailable || errors.Is(err, access.ErrDeletedRecently)
+		if !isTemporary {
+			rejections++
+		}
+		switch {
+		case err == nil:
+			return
+		case rejections == rejectionsMax:
+			host.Log.Error("not all queues are as declared; chasqui queue apply does what is left", "error", err)
+			return
+		case !d.hasEnded() && host.Clock.Now().After(deadline):
+			host.Log.Warn("the machine is ready without all declared queues, and keeps trying", "error", err)
+			d.end()
+		}
+		pause := readyPause
+		if isTemporary {
+			pause = applyPause
+		}
+		if node.Wait(ctx, host.Clock, pause) != nil {
+			return
+		}
+	}
+}
+
+// rolesAreReady reports whether the machine would be ready without declared queues.
+func (m *allRoles) rolesAreReady(ctx context.Context) bool {
+	ready, _ := m.judge(func(r *role) (bool, string) { return r.ready(ctx) })
+	return ready
+}
+
+// applyDeclaration makes one attempt, and returns its report. It acts as an operator, because a machine has no access
+// key.
+func (m *allRoles) applyDeclaration(ctx context.Context) (output string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, applyMax)
+	defer cancel()
+	var report bytes.Buffer
+	g := *m.global
+	g.Stdout, g.Stderr = &report, &report
+	connect := func(t *http.Transport) { t.RegisterProtocol("http", m.api.OperatorTransport(declarer)) }
+	err = queues.Apply(ctx, &g, &cli.Context{Endpoint: "http://localhost", Region: m.Region}, connect, m.Queues.file)
+	if err != nil && ctx.Err() != nil {
+		err = cli.Unavailable("%w", err) // the next attempt continues where this one has stopped
+	}
+	return report.String(), err
+}
