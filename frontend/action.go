@@ -48,6 +48,11 @@ func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action
 		if err != nil {
 			response, err = s.retryIfStale(ctx, c, op, request, err)
 		}
+		if err != nil && s.createsOnDemand(c, action, err) {
+			if err = s.createOnDemand(ctx, c); err == nil {
+				response, err = op.act(s, ctx, c, request)
+			}
+		}
 		if err == nil {
 			s.bill(c, action.Name, response)
 		}

@@ -51,6 +51,8 @@ type caller struct {
 	// authDisabled says that no access keys are checked. Then any text may stand for the caller's account in a queue's
 	// URL: settings for mocks of SQS often have a placeholder there.
 	authDisabled bool
+	// singleAccount says that neither the access key nor a queue's URL can name another account.
+	singleAccount bool
 	// remote is the address of the client with its port.
 	remote string
 	// url and name are what the request says of its queue, as in protocol.Action. asked says that it has been read.
@@ -127,10 +129,11 @@ func (s *Server) newCaller(r *http.Request) caller {
 		remote:       r.RemoteAddr, claimedKeyID: signingKey(r.Header.Get("Authorization")),
 		invocationID: r.Header.Get("Amz-Sdk-Invocation-Id")}
 	c.operator = operatorOf(r)
+	c.singleAccount = c.authDisabled && s.config.SingleAccount
 	if s.config.BehindHTTPProxy {
 		c.remote = "" // it is the proxy's
 	}
-	if isAccount(c.claimedKeyID) {
+	if isAccount(c.claimedKeyID) && !c.singleAccount {
 		c.account = c.claimedKeyID
 	}
 	if onQueue(r.URL.Path) {
@@ -153,7 +156,7 @@ func (c *caller) setAccountFromForm(s *Server, form *protocol.Form) {
 	if key == "" {
 		key = form.Text("AWSAccessKeyId")
 	}
-	if c.account == s.config.DefaultAccount && isAccount(key) {
+	if c.account == s.config.DefaultAccount && isAccount(key) && !c.singleAccount {
 		c.account = key
 	}
 }
@@ -306,7 +309,7 @@ func (c *caller) parseQueueURL(queueURL string) (account, name string, err error
 		if !found {
 			account = before
 		}
-		if account == elasticMQFolder || c.authDisabled && !isAccount(account) {
+		if account == elasticMQFolder || c.singleAccount || c.authDisabled && !isAccount(account) {
 			account = c.account
 		}
 	}

@@ -42,6 +42,10 @@ type Config struct {
 	FIFOQuota bool
 	// CreateQueues lets a send create its queue, with default settings, if the caller has no queue of this name.
 	CreateQueues bool
+	// OnDemand, unless it is nil, lets any request but DeleteQueue create its queue. SingleAccount puts all callers and
+	// queue URLs into DefaultAccount. Both imitate ElasticMQ, and have no effect with authentication.
+	OnDemand      *QueueTemplates
+	SingleAccount bool
 
 	// RequestTimeout bounds the time from the end of a request's body to its answer. A long poll may take longer by
 	// its wait.

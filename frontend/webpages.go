@@ -104,7 +104,7 @@ func validateOrigin(text string) error {
 }
 
 // ServePage answers requests for a path that has nothing to do with SQS. It must be called before Serve. Only
-// "chasqui dev" has such pages.
+// "chasqui dev" and "chasqui serve --compat" have such pages.
 func (s *Server) ServePage(path string, page http.HandlerFunc) {
 	if s.pages == nil {
 		s.pages = map[string]http.HandlerFunc{}

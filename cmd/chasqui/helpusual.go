@@ -19,7 +19,7 @@ var usualFlags = map[string][]string{
 	"up": {"data", "listen", "admin", "frontends", "backends", "zones", "max-memory", "auth", "push-allow", "queues",
 		"certificate", "certificate-key"},
 	"serve": {"data", "alone", "hosts", "join", "self", "zone", "listen", "admin", "max-memory", "auth", "push-allow",
-		"certificate", "certificate-key", "tiebreaker", "queues"},
+		"certificate", "certificate-key", "tiebreaker", "queues", "compat"},
 }
 
 // usualAttributes are the attributes of chasqui that --help shows.

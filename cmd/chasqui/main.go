@@ -28,6 +28,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/cpu"
+	"chasqui/cmd/chasqui/daemon"
 	"chasqui/node"
 )
 
@@ -48,7 +49,15 @@ var beforeServing = func() *cli.Restarter { return nil }
 // queueOutput keeps the readers of a server's output from holding the server up. Tests leave that as it is too.
 var queueOutput = func(*cli.Global, *cli.Restarter) {}
 
+// entrypoint is the first argument of the -compat image's entry point. The other arguments are written for ElasticMQ,
+// so they do not pass the parser.
+const entrypoint = "compat-entrypoint"
+
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == entrypoint {
+		fmt.Fprintln(os.Stderr, "chasqui:", daemon.Entrypoint(os.Args[2:])) // it returns only if it fails
+		os.Exit(cli.ExitFailed)
+	}
 	var stdout, stderr io.Writer = os.Stdout, os.Stderr
 	queueOutput = func(g *cli.Global, restarter *cli.Restarter) {
 		stdout, stderr = cli.Queued(stdout), cli.Queued(stderr)

@@ -28,6 +28,9 @@ func (c *FrontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	}
 	config := console.Config{Open: c.Auth == "off" && cli.IsLoopback(p.admin.Address()), Account: c.Account,
 		Region: c.Region, Endpoint: c.Endpoint}
+	if c.emulation != nil && c.Auth == "off" { // a container is reached through published ports, and by its name
+		config.Open, config.AnyHost = true, len(c.AllowHost) == 0
+	}
 	if keyring != nil {
 		config.Secrets = keyring.Derive(consoleSecret)
 		if login != nil {

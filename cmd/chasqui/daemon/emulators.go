@@ -8,6 +8,7 @@ import (
 	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend"
+	"chasqui/frontend/services/console"
 	"chasqui/metadata"
 )
 
@@ -35,13 +36,16 @@ func (c *FrontendCommand) serveLikeEmulators(
 			// "running" then. A script looks for one of them, so both are there.
 			status, text := http.StatusOK,
 				`{"services": {"sqs": "running", "sns": "running"}, "features": {"sqs": "available", "sns": "available"}}`
-			if ready, _ := server.Ready(r.Context()); !ready || !c.complete.Load() {
+			if ready, _ := server.Ready(r.Context()); !ready || c.complete != nil && !c.complete.Load() {
 				status, text = http.StatusServiceUnavailable, `{"services": {"sqs": "starting", "sns": "starting"}}`
 			}
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(status)
 			_, _ = w.Write([]byte(text + "\n")) // an error means that the client is gone
 		})
+	}
+	if c.emulation != nil {
+		serveLikeElasticMQ(p, server)
 	}
 	p.admin.Handle("GET /statistics/queues", func(w http.ResponseWriter, r *http.Request) {
 		list, err := statisticsOf(r.Context(), client, queues, c.Account)
@@ -52,6 +56,33 @@ func (c *FrontendCommand) serveLikeEmulators(
 		w.Header().Set("Content-Type", "application/json")
 		_ = cli.WriteJSON(w, list, "") // an error means that the client is gone
 	})
+}
+
+// emulation is how a frontend that replaces ElasticMQ differs from others, beyond its flags.
+type emulation struct {
+	queueURLBase string                   // "" for the address that a request was sent to
+	onDemand     *frontend.QueueTemplates // nil unless requests create their queues
+}
+
+// configure changes the configuration of a frontend, unless e is nil.
+func (e *emulation) configure(cfg *frontend.Config) {
+	if e != nil {
+		cfg.PublicURL, cfg.OnDemand, cfg.SingleAccount = e.queueURLBase, e.onDemand, true
+	}
+}
+
+// serveLikeElasticMQ adds the pages that health checks of ElasticMQ request.
+func serveLikeElasticMQ(p *role, server *frontend.Server) {
+	health := func(w http.ResponseWriter, r *http.Request) {
+		if ready, detail := p.running()[0].ready(r.Context()); !ready { // the first role speaks for the machine
+			adminserver.WriteText(w, http.StatusServiceUnavailable, detail+"\n")
+			return
+		}
+		adminserver.WriteText(w, http.StatusOK, "OK")
+	}
+	server.ServePage("/health", health)
+	p.admin.Handle("GET /health", health)
+	p.admin.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP)
 }
 
 // statisticsOf returns all queues of an account.

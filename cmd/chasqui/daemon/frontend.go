@@ -54,6 +54,8 @@ type FrontendCommand struct {
 	// complete makes it answer as LocalStack and ElasticMQ do, for "chasqui dev". It is true once the declared queues
 	// exist.
 	complete *atomic.Bool
+	// emulation makes it replace ElasticMQ, for "chasqui serve --compat". It is nil otherwise.
+	emulation *emulation
 	// holdClients, unless it is nil, returns when the connections of clients may be accepted.
 	holdClients func(context.Context)
 	api         *frontend.Server // set by start
@@ -109,6 +111,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	cfg := frontend.DefaultConfig()
 	c.configure(&cfg)
 	cfg.MaxHeldBytes = heldBytes(p.host.MemoryMax, cfg.MaxHeldBytes)
+	c.emulation.configure(&cfg)
 	cfg.RequestTimeout = c.RequestTimeout
 	if cfg.TrustedProxies, err = c.trusted(); err != nil {
 		return "", err
@@ -177,7 +180,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
 	ofServices.ConsoleURL = cmp.Or(c.Console, consoleRedirect(p.admin.Address()))
 	installed := services.Install(server.ForServices(), ofServices, client)
-	if c.complete != nil {
+	if c.complete != nil || c.emulation != nil {
 		queues := partitions.NewClient(p.host, cache, backends)
 		p.atStop(queues.Close)
 		c.serveLikeEmulators(p, server, client, queues)

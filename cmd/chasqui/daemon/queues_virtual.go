@@ -15,6 +15,11 @@ import (
 // queueFlags are none: the simulator's clients create the queues.
 type queueFlags struct{}
 
+// compatFlags are none, because a simulated machine replaces no ElasticMQ.
+type compatFlags struct{}
+
+func (*compatFlags) validateCompat(bool) error { return nil }
+
 // RejectEmulatorConfig accepts every file, because a simulated machine knows no emulator.
 func RejectEmulatorConfig(*cli.Global, string) error { return nil }
 
@@ -23,7 +28,7 @@ func CheckQueueFiles(*cli.Global, *kong.Flag) error { return nil }
 
 func (*queueFlags) readQueues(*cli.Global, *apiFlags) error { return nil }
 
-func (*allRoles) readDeclaration() error { return nil }
+func (*allRoles) readDeclaration(*kong.Context) error { return nil }
 
 func (*allRoles) planDeclaration() {}
 

@@ -8,6 +8,8 @@ import (
 	"net"
 	"strconv"
 
+	"github.com/alecthomas/kong"
+
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/commands/hosts"
@@ -45,6 +47,7 @@ type ServeCommand struct {
 	replicaFlags     `embed:""`
 	adminFlags       `embed:""`
 	queueFlags       `embed:""`
+	compatFlags      `embed:""`
 
 	commands.BackupSchedule `embed:""`
 }
@@ -57,6 +60,10 @@ Each has all roles: metadata, backend, frontend and balancer. The first start ne
 Example, on one machine. To grow to three, add two hosts as below:
 
     chasqui serve --alone --data /var/lib/chasqui
+
+In place of ElasticMQ, without access keys:
+
+    chasqui serve --alone --compat --data ./data --queues elasticmq.conf
 
 On three machines:
 
@@ -82,7 +89,7 @@ If the replacement has another name, here d.example:
 // Validate is called with the command line. Without it neither Validate of the embedded flags would be.
 func (c *ServeCommand) Validate() error {
 	settings := c.settings()
-	if err := cmp.Or(settings.Validate(), c.validateTiebreakerFiles()); err != nil {
+	if err := cmp.Or(settings.Validate(), c.validateTiebreakerFiles(), c.validateCompat(c.Alone)); err != nil {
 		return err
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
@@ -147,9 +154,9 @@ func (c *ServeCommand) validatePorts() error {
 }
 
 // Run runs a host until it is told to stop.
-func (c *ServeCommand) Run(g *cli.Global) error {
+func (c *ServeCommand) Run(g *cli.Global, selected *kong.Context) error {
 	m := &allRoles{ServeCommand: c, global: g}
-	if err := m.readDeclaration(); err != nil {
+	if err := m.readDeclaration(selected); err != nil {
 		return err
 	}
 	err := m.decide()

@@ -45,6 +45,7 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 		Endpoint: m.endpoint(), apiFlags: m.apiFlags, proxyFlags: m.proxyFlags,
 		Keyring: filepath.Join(m.Data, keyringFile),
 	}
+	frontend.emulation = m.emulation
 	if m.declaration != nil && m.plan.State.HasNoPeers() {
 		frontend.holdClients = m.declaration.holdClients
 	}

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/queues"
@@ -30,11 +32,15 @@ const (
 )
 
 // readDeclaration reads the declared queues, before the machine changes anything.
-func (m *allRoles) readDeclaration() error {
-	if m.Tiebreaker { // it may have the settings of the other machines without their files
-		return nil
+func (m *allRoles) readDeclaration(selected *kong.Context) (err error) {
+	switch {
+	case m.Tiebreaker: // it may have the settings of the other machines without their files
+	case m.Compat:
+		err = m.replaceElasticMQ(selected)
+	default:
+		err = m.readQueues(m.global, &m.apiFlags)
 	}
-	if err := m.readQueues(m.global, &m.apiFlags); err != nil {
+	if err != nil {
 		return cli.Misconfigured("%w", err)
 	}
 	return nil

@@ -101,7 +101,9 @@ func (m *allRoles) tell(ctx context.Context) error {
 			cli.Quote(m.Data) + "\n"
 	}
 	// the link of that command logs a user in, so it must not be in the log of a service
-	if admin := p.admin.Address(); admin != "" {
+	if admin := p.admin.Address(); admin != "" && m.emulation != nil && m.Auth == "off" {
+		next += "Look at it in a browser: " + consoleURL(cli.LocalAddress(admin)) + "\n"
+	} else if admin != "" {
 		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +
 			" --admin " + cli.LocalAddress(admin) + "\n"

@@ -35,6 +35,8 @@ type allRoles struct {
 	clientsAt string
 	// hasGrown is true once a machine that began alone has seen three hosts vote.
 	hasGrown atomic.Bool
+	// emulation is nil without --compat.
+	emulation *emulation
 	// declaration is set by run, and api by startFrontend.
 	declaration *declaration
 	api         *frontend.Server

@@ -31,15 +31,18 @@ func (f *File) UnusedSettings(flags map[string]string) (warnings []string) {
 		}
 		advice := "start chasqui with --" + s.Flag
 		switch {
-		case s.Flag == FlagAccount && !accountNumber.MatchString(s.Value):
+		case s.Flag == FlagAccount && !IsAccount(s.Value):
 			advice = fmt.Sprintf("--account needs 12 digits, and %q is no such number", s.Value)
 		case s.Flag != FlagCreateQueues:
-			advice += " " + s.Value
+			advice += " " + cli.Quote(s.Value)
 		}
 		warnings = append(warnings, fmt.Sprintf("%s: %s has no effect here: %s", s.Position, s.Key, advice))
 	}
 	return warnings
 }
+
+// IsAccount reports whether a text is the number of an account.
+func IsAccount(text string) bool { return accountNumber.MatchString(text) }
 
 // addSetting adds a setting, unless it is empty or the file has it already.
 func (f *File) addSetting(s Setting) {

@@ -35,6 +35,8 @@ type Config struct {
 	// Open lets everybody in without a login. It is for a system that only this machine reaches, and that requires no
 	// keys. Requests are then served only under an unregistrable host name, or any web page could use the console.
 	Open bool
+	// AnyHost lifts that restriction, for a system whose API serves everybody under every host name too.
+	AnyHost bool
 	// Secrets authenticate login links (see Link) and cookies. The first one signs. Without any there are no links.
 	Secrets [][]byte
 	// Login is where operators can log in besides, or nil. It needs Secrets.
@@ -168,7 +170,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin")
 	header.Set("Cache-Control", "no-cache")
-	if c.config.Open && !isHere(r.Host) {
+	if c.config.Open && !c.config.AnyHost && !isHere(r.Host) {
 		http.Error(w, "The console has no login, so it answers only at localhost or a loopback address.",
 			http.StatusForbidden)
 		return

@@ -29,9 +29,10 @@ type File struct {
 	Missing []MissingFile
 
 	// positions has the file and the line at which each key was last set, by the result of keyPath.
-	positions map[string]string
-	root      map[string]any // values are text, nil, map[string]any, []any or *pending
-	source    Source
+	positions  map[string]string
+	referenced map[string]bool // the keys at the top level with which a reference begins
+	root       map[string]any  // values are text, nil, map[string]any, []any or *pending
+	source     Source
 }
 
 // MissingFile is an included file that does not exist, with the position of the include.
@@ -39,8 +40,36 @@ type MissingFile struct{ Name, Position string }
 
 // Parse reads the text of a file. Included files are looked for beside its path.
 func Parse(path string, text []byte, source Source) (*File, error) {
-	f := &File{root: map[string]any{}, source: source, positions: map[string]string{keyPath(nil): path}}
+	f := &File{root: map[string]any{}, source: source, positions: map[string]string{keyPath(nil): path},
+		referenced: map[string]bool{}}
 	return f, f.read(path, text, 0, nil, f.root)
+}
+
+// Set gives nested keys a text, as a last line of the file would. origin is their position.
+func (f *File) Set(keys []string, text, origin string) {
+	var value any = text
+	for i := len(keys) - 1; i > 0; i-- {
+		value = map[string]any{keys[i]: value}
+	}
+	put(f.root, keys[0], value)
+	for i := range keys {
+		f.positions[keyPath(keys[:i+1])] = origin
+	}
+}
+
+// Names returns the keys at the top level, sorted.
+func (f *File) Names() []string { return slices.Sorted(maps.Keys(f.root)) }
+
+// IsReferenced reports whether another value refers to a key at the top level, or to something below it.
+func (f *File) IsReferenced(name string) bool { return f.referenced[name] }
+
+// Value is like Section, for a value of any kind.
+func (f *File) Value(name string) (any, error) {
+	value, err := f.settle(f.root[name], []string{name})
+	if value == (absent{}) {
+		return nil, err
+	}
+	return value, err
 }
 
 // Position returns the file and the line of nested keys. A key that comes from a reference has the position of the
@@ -63,7 +92,7 @@ func (f *File) wrong(keys []string, err error) error {
 // Section returns the object that has a name at the top level, nil if there is none. Objects in it are map[string]any,
 // arrays []any, null is nil, and everything else is text.
 func (f *File) Section(name string) (map[string]any, error) {
-	value, err := f.settle(f.root[name], []string{name})
+	value, err := f.Value(name)
 	if err != nil {
 		return nil, err
 	}

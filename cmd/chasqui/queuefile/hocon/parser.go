@@ -280,6 +280,7 @@ func (p *parser) part() (any, error) {
 			return nil, err
 		}
 		p.at++
+		p.file.referenced[path[0]] = true
 		return reference{path, optional}, nil
 	}
 	text := rest
