@@ -37,6 +37,8 @@ type Context struct {
 	Region   string `json:"region,omitempty"`
 	// Shortcut is an address at which commands on this machine reach Endpoint without DNS or a load balancer, or "".
 	Shortcut string `json:"shortcut,omitempty"`
+	// ServiceURL leads to all hosts, and so is a better endpoint for applications than Endpoint. It may be "".
+	ServiceURL string `json:"service_url,omitempty"`
 	// KeyFile has the access key, in the form of "chasqui key create --file". It is empty for a service that takes any.
 	KeyFile string `json:"key_file,omitempty"`
 	// CAFile has certificates that the endpoint may show besides those that the system trusts.

@@ -248,7 +248,7 @@ func (c *contextEnvCommand) Run(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
-	endpoint := cmp.Or(context.Endpoint, access.DefaultEndpoint)
+	endpoint := cmp.Or(context.ServiceURL, context.Endpoint, access.DefaultEndpoint)
 	key := &access.Key{ID: access.AnyKey, Secret: access.AnyKey}
 	if context.KeyFile != "" && c.Role == "" {
 		if key, err = access.ReadKey(g, context.KeyFile); err != nil {

@@ -36,6 +36,8 @@ type ServeCommand struct {
 	ApplyLog  bool     `help:"See chasqui backend." hidden:""`
 	ClientCA  string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 
+	ServiceAddress cli.Address `help:"Address that leads to all hosts, such as a Kubernetes Service. Without --public-url, chasqui context env prints it instead of this host. Queue URLs do not change." placeholder:"HOST:PORT"`
+
 	AdoptDev   bool `help:"With --alone: if the data directory is from chasqui dev, convert it, with its queues and messages. Only the first start needs it."`
 	Tiebreaker bool `help:"This machine is at a third place, beside two data centers. It votes and stores encrypted messages, has no keyring, serves no clients, and leads only when it must."`
 

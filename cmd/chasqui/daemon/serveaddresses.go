@@ -56,6 +56,14 @@ func (m *allRoles) endpoint() string {
 	return m.apiFlags.endpoint(m.commandsReach(), m.Certificate != "")
 }
 
+// serviceURL returns the URL of --service-address. It is "" without that flag, or if --public-url names the service.
+func (m *allRoles) serviceURL() string {
+	if m.ServiceAddress == "" || m.PublicURL != "" {
+		return ""
+	}
+	return cli.Endpoint(string(m.ServiceAddress), m.Certificate != "")
+}
+
 // commandsReach returns the address of this host for clients on its machine. No DNS may know the host name of a single
 // machine.
 func (m *allRoles) commandsReach() string {

@@ -80,6 +80,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 	if err == nil {
 		local := m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data)
 		local.Shortcut = m.shortcut(m.clientsAt)
+		local.ServiceURL = m.serviceURL()
 		err = contexts.Save(cli.LocalContext, local)
 	}
 	if err != nil {
