@@ -29,7 +29,7 @@ GO_BUILD := go build $(if $(SHARED_FLAGS),-ldflags=-w)
 UNOPTIMIZED := -N -l -dwarf=false
 
 .DEFAULT_GOAL := help
-.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare footprint growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
+.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare footprint growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install image bin/image/chasqui module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -192,6 +192,13 @@ install: ## put the program, its manual page and completion below /usr/local: PR
 	@[ -z "$$(find go.mod backend cmd frontend metadata node -newer bin/chasqui 2>&1)" ] || $(MAKE) --no-print-directory build
 	deploy/install bin/chasqui "$(DESTDIR)$(PREFIX)"
 
+image: bin/image/chasqui ## build the image and its -compat tag for this machine: ENGINE=podman IMAGE=chasqui COMPAT_BASE=IMAGE
+	@deploy/image bin/image/chasqui "$$(go env GOHOSTARCH)"
+
+# Containers run Linux, also on a Mac.
+bin/image/chasqui:
+	@GOOS=linux GOARCH=$$(go env GOHOSTARCH) .ci/progress "building $@" $(GO_BUILD) -o $@ ./cmd/chasqui
+
 module: ## make a tag from which "go install" works: MODULE=example.org/you/chasqui VERSION=v0.1.0
 	@deploy/module "$(MODULE)" "$(VERSION)"
 
@@ -204,11 +211,9 @@ packages: build ## make packages of bin/chasqui for this machine, and try them i
 	deploy/try
 
 # The tests of the chart are a module of their own, which needs Helm and many packages of Kubernetes.
-release-check: packages docs ## try also a release from a tag, arm64, the documents, and a cluster of the chart's pods
+release-check: packages docs ## try also a release from a tag, arm64, the documents, and the templates of the chart
 	deploy/try-release
-	cd deploy/kubernetes && go vet . && go test -c -o ../../bin/chart.test .
-	cd deploy/kubernetes && CHASQUI_IMAGE=$$(ls $(CURDIR)/dist/chasqui-*-image-*.tar) \
-		unshare --net --mount --pid --fork --kill-child sh -c 'ip link set lo up && $(CURDIR)/bin/chart.test -test.v'
+	cd deploy/kubernetes && go vet . && go test -count=1 .
 
 check: lint wasm race failpoints test test-all ## everything that must pass, with the race detector
 

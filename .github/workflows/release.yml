@@ -34,9 +34,12 @@ jobs:
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           version=${GITHUB_REF_NAME#v}
-          skopeo copy --all --digestfile "$RUNNER_TEMP/digest" \
-            "oci-archive:dist/chasqui-$version-image.tar" "docker://$IMAGE:$version"
-          echo "digest=$(cat "$RUNNER_TEMP/digest")" >>"$GITHUB_OUTPUT"
+          # -compat is first: if its base image could not be pulled, its archive is missing, and nothing is published.
+          for suffix in -compat ""; do
+            skopeo copy --all --digestfile "$RUNNER_TEMP/digest" \
+              "oci-archive:dist/chasqui-$version-image$suffix.tar" "docker://$IMAGE:$version$suffix"
+            echo "digest$suffix=$(cat "$RUNNER_TEMP/digest")" >>"$GITHUB_OUTPUT"
+          done
       - uses: actions/attest@v4
         with:
           subject-checksums: dist/SHA256SUMS
@@ -44,6 +47,11 @@ jobs:
         with:
           subject-name: ${{ env.IMAGE }}
           subject-digest: ${{ steps.image.outputs.digest }}
+          push-to-registry: true
+      - uses: actions/attest@v4
+        with:
+          subject-name: ${{ env.IMAGE }}
+          subject-digest: ${{ steps.image.outputs.digest-compat }}
           push-to-registry: true
       - run: |
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "$GITHUB_REF_NAME" \
