@@ -13,6 +13,10 @@ services:
     hostname: chasqui
     command: serve --alone --admin :9325
     environment:
+      # For a volume of "chasqui dev" or of the -compat image, set these variables in the file .env.
+      CHASQUI_ACCOUNT:
+      CHASQUI_REGION:
+      CHASQUI_ADOPT_DEV:
       # Backups: set these variables in the file .env. The place is s3://BUCKET/PREFIX or /backups.
       CHASQUI_BACKUP_TO:
       CHASQUI_BACKUP_EVERY:

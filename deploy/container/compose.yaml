@@ -1,6 +1,6 @@
-# A cluster of three hosts on one machine. Make the token first:
+# A cluster of three hosts on one machine. Write a token into the file .env first, beside this file:
 #
-#     export CHASQUI_JOIN=$(docker run --rm chasqui host invite --found)
+#     echo "CHASQUI_JOIN=$(docker run --rm chasqui host invite --found)" >> .env
 #     docker compose up --wait
 #     docker compose exec a chasqui key create --root
 #
@@ -10,9 +10,11 @@
 name: chasqui
 x-host: &host
   image: chasqui
-  command: serve --hosts a,b,c
+  command: serve --hosts a,b,c --admin :9325
   environment:
-    CHASQUI_JOIN: ${CHASQUI_JOIN:?make a token first, as compose.yaml says}
+    CHASQUI_JOIN: ${CHASQUI_JOIN:?write a token into the file .env first, as the top of this Compose file shows}
+    # Other containers reach all running hosts by this name, which "chasqui context env" prints.
+    CHASQUI_SERVICE_ADDRESS: chasqui:9324
     # Backups: set these variables in the file .env. The place is s3://BUCKET/PREFIX or /backups.
     CHASQUI_BACKUP_TO:
     CHASQUI_BACKUP_EVERY:
@@ -21,6 +23,8 @@ x-host: &host
     AWS_ACCESS_KEY_ID: ${BACKUP_ACCESS_KEY_ID:-}
     AWS_SECRET_ACCESS_KEY: ${BACKUP_SECRET_ACCESS_KEY:-}
     AWS_ENDPOINT_URL_S3:
+  networks:
+    default: {aliases: [chasqui]}
   restart: unless-stopped
   healthcheck:
     test: [CMD, chasqui, status]
@@ -30,15 +34,18 @@ x-host: &host
 services:
   a:
     <<: *host
-    # BACKUP_FOLDER names a folder on another disk, which user 65532 may write.
-    volumes: ["a:/data", &backups "${BACKUP_FOLDER:-backups}:/backups"]
-    ports: ["127.0.0.1:9324:9324"]
+    volumes:
+      # Compose would read the short form "a:/data" as a path on a Windows drive.
+      - {type: volume, source: a, target: /data}
+      # BACKUP_FOLDER names a directory on another disk, which user 65532 may write.
+      - &backups "${BACKUP_FOLDER:-backups}:/backups"
+    ports: ["127.0.0.1:9324:9324", "127.0.0.1:9325:9325"]
   b:
     <<: *host
-    volumes: ["b:/data", *backups]
+    volumes: [{type: volume, source: b, target: /data}, *backups]
   c:
     <<: *host
-    volumes: ["c:/data", *backups]
+    volumes: [{type: volume, source: c, target: /data}, *backups]
 volumes:
   a:
   b:
