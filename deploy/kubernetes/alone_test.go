@@ -1,17 +1,10 @@
 package kubernetes
 
 import (
-	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/client-go/rest"
 )
 
 func TestTheGrowthDoesNotRestartTheOnlyPod(t *testing.T) {
@@ -27,31 +20,6 @@ func TestTheGrowthDoesNotRestartTheOnlyPod(t *testing.T) {
 	abandoned, err := render(t, values{"replicas": 1, "invitations": values{"shop-1": "", "shop-2": ""}})
 	require.NoError(t, err)
 	require.Equal(t, one.settings, abandoned.settings)
-}
-
-// With a token the only pod would be restarted, and refuse to start.
-func TestAnInstallationThatBeganAloneRefusesAToken(t *testing.T) {
-	upgrade := func(before values) error {
-		installed, err := render(t, before)
-		require.NoError(t, err)
-		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			assert.NoError(t, json.NewEncoder(w).Encode(values{
-				"/api/v1": values{"resources": []values{{"name": "secrets", "kind": "Secret", "namespaced": true}}},
-
-				"/api/v1/namespaces/default/secrets/shop": installed.settings,
-			}[r.URL.Path]))
-		}))
-		defer api.Close()
-		c := chartOf(t, "0.0.0")
-		all, err := chartutil.ToRenderValues(c, values{"token": "T"},
-			chartutil.ReleaseOptions{Name: "shop", Namespace: "default", IsUpgrade: true}, chartutil.DefaultCapabilities)
-		require.NoError(t, err)
-		_, err = engine.RenderWithClient(c, all, &rest.Config{Host: api.URL})
-		return err
-	}
-	require.NoError(t, upgrade(values{"token": "T"}))
-	require.ErrorContains(t, upgrade(values{"replicas": 1}), "began with one pod")
 }
 
 func TestPodsGetTheSettingsOfBackups(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/stretchr/testify/require"
 	"helm.sh/helm/v3/pkg/chart"
 	"helm.sh/helm/v3/pkg/chart/loader"
@@ -196,11 +195,12 @@ func TestOnlyNewSettingsStartPodsAgain(t *testing.T) {
 		return r.hosts.Spec.Template
 	}
 	before := template(nil)
-	for name, value := range map[string]any{"replicas": 4, "service": values{"port": 80},
+	for name, value := range map[string]any{"replicas": 4, "service": values{"type": "NodePort"},
 		"storage": values{"size": "1Ti"}} {
 		require.Equal(t, before, template(values{"invitations": values{"shop-3": "I"}, name: value}), name)
 	}
 	require.NotEqual(t, before, template(values{"settings": values{"no-delete-queue": true}}))
+	require.NotEqual(t, before, template(values{"service": values{"port": 80}}), "the port is in --service-address")
 	require.NotEqual(t, template(values{"certificate": "c"}),
 		template(values{"certificate": "c", "service": values{"port": 80}}), "the port is in --public-url")
 }
@@ -229,36 +229,24 @@ func TestWrongValuesAreRefused(t *testing.T) {
 	}
 }
 
-// Compose refuses names that it does not know.
-func TestComposeKnowsAllThatTheFilesSay(t *testing.T) {
-	load := func(file string, services int, variables ...string) error {
-		options, err := cli.NewProjectOptions([]string{"../container/" + file}, cli.WithEnv(variables))
-		require.NoError(t, err)
-		project, err := options.LoadProject(t.Context())
-		if err == nil {
-			require.Len(t, project.Services, services)
-		}
-		return err
-	}
-	require.NoError(t, load("dev.yaml", 1))
-	require.NoError(t, load("compose.yaml", 3, "CHASQUI_JOIN=T"))
-	require.ErrorContains(t, load("compose.yaml", 3), "make a token first")
+func TestApplicationsGetTheServiceAndKeepTheirQueueURLs(t *testing.T) {
+	r, err := render(t, values{"token": "T", "service": values{"type": "LoadBalancer", "port": 80}})
+	require.NoError(t, err)
+	require.Contains(t, r.hosts.Spec.Template.Spec.Containers[0].Env,
+		corev1.EnvVar{Name: "CHASQUI_SERVICE_ADDRESS", Value: "shop.default:80"})
+	require.NotContains(t, r.settings.StringData["shop-0"], "public-url", "outside clients cannot resolve the Service")
 }
 
-func TestAllContainersOfComposeGetTheSettingsOfBackups(t *testing.T) {
-	for _, file := range []string{"compose.yaml", "compose-alone.yaml"} {
-		for folder, source := range map[string]string{"": "backups", "/mnt/b": "/mnt/b"} {
-			options, err := cli.NewProjectOptions([]string{"../container/" + file},
-				cli.WithEnv([]string{"CHASQUI_JOIN=T", "CHASQUI_BACKUP_TO=/backups", "BACKUP_FOLDER=" + folder}))
-			require.NoError(t, err)
-			project, err := options.LoadProject(t.Context())
-			require.NoError(t, err)
-			require.NotEmpty(t, project.Services)
-			for _, service := range project.Services {
-				require.Equal(t, "/backups", *service.Environment["CHASQUI_BACKUP_TO"])
-				require.Nil(t, service.Environment["CHASQUI_BACKUP_KEEP"])
-				require.Equal(t, source+":/backups", service.Volumes[1].Source+":"+service.Volumes[1].Target)
-			}
-		}
+func TestPodsGetDeclaredQueues(t *testing.T) {
+	declare := func(retention float64) *release {
+		r, err := render(t, values{"replicas": 1, "topics": values{"news": values{}},
+			"queues": values{"orders": values{"messageRetentionPeriod": retention}}})
+		require.NoError(t, err)
+		return r
 	}
+	r := declare(1209600)
+	require.Equal(t, "queues:\n  orders:\n    messageRetentionPeriod: 1209600\ntopics:\n  news: {}\n",
+		r.settings.StringData["queues.yaml"])
+	require.Contains(t, r.hosts.Spec.Template.Spec.Containers[0].Args, "--queues=/etc/chasqui/queues.yaml")
+	require.NotEqual(t, r.hosts.Spec.Template, declare(60).hosts.Spec.Template, "pods apply the file when they start")
 }

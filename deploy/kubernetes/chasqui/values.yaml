@@ -32,6 +32,11 @@ backup:
   # PersistentVolumeClaim that the pods have at /backups. With several pods it must be ReadWriteMany.
   claim: ""
 
+# Queues and topics that the pods create or change when they start, as in a file for "chasqui queue apply". A change restarts the pods.
+# queues: {orders: {visibilityTimeout: 60s, dlq: {name: orders-dead}}, orders-dead: {}}
+queues: {}
+topics: {}
+
 # More settings of "chasqui serve", as in its configuration file, such as {no-delete-queue: true}.
 settings: {}
 

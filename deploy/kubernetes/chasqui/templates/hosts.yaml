@@ -1,3 +1,4 @@
+{{- $queues := include "chasqui.queues" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -18,6 +19,9 @@ spec:
       annotations:
         # New settings start the pods again. The port is one of them if there is a certificate: see settings.yaml.
         settings: {{ list .Values.settings (and .Values.certificate .Values.service.port) | toJson | sha256sum }}
+        {{- with $queues }}
+        queues: {{ sha256sum . }}
+        {{- end }}
     spec:
       # The variables of other services are not for chasqui.
       enableServiceLinks: false
@@ -53,6 +57,9 @@ spec:
             {{- end }}
             - --self=$(POD).{{ .Release.Name }}-hosts
             - --admin=:9325
+            {{- if $queues }}
+            - --queues=/etc/chasqui/queues.yaml
+            {{- end }}
             {{- include "chasqui.backupArgs" . }}
             {{- if .Values.certificate }}
             - --certificate=/etc/chasqui/certificate/tls.crt
@@ -67,6 +74,10 @@ spec:
             # Kubernetes 1.35 gives pods this label of their node. Without it the variable is empty, and all pods are in one data center.
             - name: CHASQUI_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            # "chasqui context env" gives applications the Service, which stays available while a pod restarts.
+            # This is a variable, because older images would reject the flag.
+            - name: CHASQUI_SERVICE_ADDRESS
+              value: {{ .Release.Name }}.{{ .Release.Namespace }}:{{ .Values.service.port }}
           {{- with .Values.environment }}
           envFrom:
             - secretRef: {name: {{ . }}}
@@ -103,6 +114,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: settings, mountPath: /etc/chasqui/chasqui.yaml, subPathExpr: $(POD), readOnly: true}
+            {{- if $queues }}
+            - {name: settings, mountPath: /etc/chasqui/queues.yaml, subPath: queues.yaml, readOnly: true}
+            {{- end }}
             {{- if .Values.certificate }}
             - {name: certificate, mountPath: /etc/chasqui/certificate, readOnly: true}
             {{- end }}

@@ -1,4 +1,4 @@
-# The configuration file of each pod, by the pod's name.
+# The configuration file of each pod, by the pod's name, and the declared queues.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -8,6 +8,10 @@ metadata:
   annotations: {began: alone}
   {{- end }}
 stringData:
+{{- with include "chasqui.queues" . }}
+  queues.yaml: |
+    {{- . | nindent 4 }}
+{{- end }}
 {{- $founding := .Values.token }}
 {{- $replicas := int .Values.replicas }}
 {{- $invitations := .Values.invitations | default dict }}
