@@ -13,7 +13,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: failures, parts: --except bugs, minutes: 240 }
+          - { name: failures, parts: --except bugs containers, minutes: 240 }
+          - { name: containers, parts: containers, minutes: 60 }
           - { name: missed-bugs, parts: bugs, minutes: 360 }
     timeout-minutes: ${{ matrix.minutes }}
     steps:
@@ -24,6 +25,8 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true # with all security fixes
+      - uses: mamba-org/setup-micromamba@v2 # Kubernetes comes from conda-forge
+        if: matrix.name == 'containers'
       - run: sudo env "PATH=$PATH" .ci/long ${{ matrix.parts }} # as root, because it installs what it tries
       - run: sudo chown -R "$USER" . # only their owner can read data folders
         if: failure()
