@@ -10,6 +10,8 @@ name: chasqui
 services:
   chasqui:
     image: chasqui
+    # A host needs 256 MiB, whatever its backlog. If you set mem_limit, it adapts its own limits to it.
+    mem_reservation: 256m
     hostname: chasqui
     command: serve --alone --admin :9325
     environment:

@@ -10,6 +10,8 @@
 name: chasqui
 x-host: &host
   image: chasqui
+  # A host needs 256 MiB, whatever its backlog. If you set mem_limit, it adapts its own limits to it.
+  mem_reservation: 256m
   command: serve --hosts a,b,c --admin :9325
   environment:
     CHASQUI_JOIN: ${CHASQUI_JOIN:?write a token into the file .env first, as the top of this Compose file shows}

@@ -176,6 +176,15 @@ func TestMaxMemoryIsASize(t *testing.T) {
 	}
 }
 
+// The first start after an upgrade may need the memory of an earlier version, so only the request is small.
+func TestAPodRequestsLittleMemory(t *testing.T) {
+	r, err := render(t, values{"token": "T"})
+	require.NoError(t, err)
+	resources := r.hosts.Spec.Template.Spec.Containers[0].Resources
+	require.Equal(t, "256Mi", resources.Requests.Memory().String())
+	require.Equal(t, "3840Mi", resources.Limits.Memory().String())
+}
+
 // Pods check that clients accept the certificate.
 func TestClientsKnowTheServiceByItsName(t *testing.T) {
 	for want, settings := range map[string]values{"https://shop.default:9324": {},

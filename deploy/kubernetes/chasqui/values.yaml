@@ -15,7 +15,8 @@ replicas: 3
 # invitations: {chasqui-3: TOKEN}
 invitations: {}
 
-# Memory for messages in each pod: a size such as 2GiB, or a number of MiB. A pod is given half as much again, and 768 MiB.
+# Each pod requests 256 MiB, which is enough for any backlog. This is the limit for what cannot wait on the disk, such as
+# deduplication IDs: a size such as 2GiB, or a number of MiB. The pod's limit is 1.5 times as much, plus 768 MiB.
 maxMemory: 2048
 
 storage:

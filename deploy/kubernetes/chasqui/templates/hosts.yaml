@@ -105,7 +105,7 @@ spec:
             preStop: {sleep: {seconds: 5}}
           resources:
             {{- $memory := printf "%dMi" (add (div (mul (include "chasqui.maxMemory" .) 3) 2) 768) }}
-            requests: {cpu: 500m, memory: {{ $memory }}}
+            requests: {cpu: 500m, memory: 256Mi}
             limits: {memory: {{ $memory }}}
           securityContext:
             allowPrivilegeEscalation: false
