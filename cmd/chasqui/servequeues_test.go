@@ -131,6 +131,24 @@ func TestDeclaredQueuesLeaveANewClusterEmptyForARestore(t *testing.T) {
 	})
 }
 
+// In a container, the manual imports the keyring into the empty volume, and gives no --keyring.
+func TestAKeyringInANewDirectoryPostponesTheDeclaredQueues(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.writeText("queues.yaml", declaredJobs)
+		require.NoError(d, os.Mkdir("data", 0o700))
+		d.run("keyring create data/keyring")
+		d.start("alone", aloneWithAdmin+" --auth off --queues queues.yaml")
+		d.awaitReadyz("127.0.0.1")
+		_, list := d.fetch(drillEndpoint + "/?Action=ListQueues")
+		require.NotContains(d, list, "jobs")
+
+		d.restart("alone", "")
+		d.awaitReadyz("127.0.0.1")
+		_, list = d.fetch(drillEndpoint + "/?Action=ListQueues")
+		require.Contains(d, list, "jobs")
+	})
+}
+
 func TestServeChangesNothingIfItsDeclarationIsWrong(t *testing.T) {
 	file, data := writeConfig(t, "queues:\n  jobs:\n    delay: soon\n"), filepath.Join(t.TempDir(), "data")
 	for _, flag := range []string{"--queues", "--config"} {

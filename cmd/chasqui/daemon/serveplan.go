@@ -33,6 +33,7 @@ func (m *allRoles) decide() error {
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", m.Data, err)
 	}
+	m.hasImportedKeyring = directory.HasKeyring && directory.Owner.Role == ""
 	settings := m.settings()
 	settings.Hostname, _ = os.Hostname() // Decide asks for --self if it needs the name
 	if lifecycle.NeedsOwnHosts(settings, directory) {

@@ -53,9 +53,9 @@ func (m *allRoles) planDeclaration() {
 	case !m.declaresQueues():
 	case m.Tiebreaker:
 		log.Info("a tiebreaker leaves the declared queues to the other machines")
-	case m.Keyring != "" && m.plan.State.Founds():
-		log.Warn("the declared queues are not created at a first start with --keyring, because a backup must be " +
-			"restored before any queue exists; the next start creates those that are still missing")
+	case (m.Keyring != "" || m.hasImportedKeyring) && m.plan.State.Founds():
+		log.Warn("the declared queues are not created at a first start with an existing keyring, because a backup must " +
+			"be restored before any queue exists; the next start creates those that are still missing")
 	default:
 		m.declaration = newDeclaration()
 	}

@@ -28,6 +28,8 @@ type allRoles struct {
 	// or "".
 	plan      *lifecycle.Plan
 	authority string
+	// hasImportedKeyring is set by decide. It says that the data directory has a keyring before any host has used it.
+	hasImportedKeyring bool
 	// process and founding are set by run. founding is nil if the host is none of the plan's founders.
 	process  *process
 	founding *secure.Founding
