@@ -51,7 +51,7 @@ type caller struct {
 	// authDisabled says that no access keys are checked. Then any text may stand for the caller's account in a queue's
 	// URL: settings for mocks of SQS often have a placeholder there.
 	authDisabled bool
-	// singleAccount says that neither the access key nor a queue's URL can name another account.
+	// singleAccount says that neither the access key nor a queue's URL or ARN can name another account.
 	singleAccount bool
 	// remote is the address of the client with its port.
 	remote string
@@ -278,6 +278,9 @@ func (c *caller) queueURLs(account string, names []string) []string {
 func (s *Server) queueARN(account, name string) string {
 	return "arn:aws:sqs:" + s.config.Region + ":" + account + ":" + name
 }
+
+// nameInARN returns the last part of an ARN. A text without a colon is a name already.
+func nameInARN(arn string) string { return arn[strings.LastIndex(arn, ":")+1:] }
 
 // elasticMQFolder stands in the place of the account in URLs of ElasticMQ, which many configurations have written down.
 const elasticMQFolder = "queue"

@@ -111,6 +111,9 @@ func (s *Server) moveRoute(ctx context.Context, c *caller, source *catalog.Queue
 
 // queueByARN returns the queue that a parameter names. It must be one of the caller's own queues.
 func (s *Server) queueByARN(ctx context.Context, c *caller, arn, parameter string) (*catalog.Queue, error) {
+	if c.singleAccount {
+		arn = s.queueARN(c.account, nameInARN(arn))
+	}
 	target, ok := queue.ParseARN(arn)
 	if !ok || target.Account != c.account || !validQueueName(target.Name) {
 		return nil, apierror.MissingResource(parameter)

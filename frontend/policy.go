@@ -231,6 +231,16 @@ func redriveTarget(policy string) (string, error) {
 	return parsed.Target, nil
 }
 
+// withRedriveTarget replaces the ARN of the dead-letter queue in a policy that parseRedrivePolicy has checked.
+func withRedriveTarget(policy, arn string) (string, error) {
+	var parsed redrivePolicy
+	if err := json.Unmarshal([]byte(policy), &parsed); err != nil {
+		return "", invalidParameter(policy, "RedrivePolicy", "Redrive policy is not a valid JSON map.")
+	}
+	parsed.Target = arn
+	return protocol.PlainJSON(parsed)
+}
+
 // redriveAllowPolicy is the JSON document of the attribute RedriveAllowPolicy.
 type redriveAllowPolicy struct {
 	Permission string   `json:"redrivePermission"`

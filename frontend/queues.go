@@ -110,6 +110,12 @@ func (s *Server) checkRedriveTarget(ctx context.Context, c *caller, name string,
 	refuse := func(reason string) error {
 		return invalidParameter(patch.Values.RedrivePolicy, "RedrivePolicy", reason)
 	}
+	if c.singleAccount {
+		target = s.queueARN(c.account, nameInARN(target))
+		if patch.Values.RedrivePolicy, err = withRedriveTarget(patch.Values.RedrivePolicy, target); err != nil {
+			return err
+		}
+	}
 	deadLetter, ok := queue.ParseARN(target)
 	if !ok || len(target) > arnBytesMax || deadLetter.Account != c.account || !validQueueName(deadLetter.Name) {
 		return refuse("Dead letter target must be in same region and account.")
@@ -142,7 +148,7 @@ func (s *Server) getQueueURL(ctx context.Context, c *caller,
 		return nil, missingParameter("QueueName")
 	}
 	account := c.account
-	if q.OwnerAccount != "" {
+	if q.OwnerAccount != "" && !c.singleAccount {
 		account = q.OwnerAccount
 	}
 	if !validQueueName(q.QueueName) || !isAccount(account) {

@@ -5,6 +5,7 @@ package main
 import (
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -77,6 +78,28 @@ func TestCompatTakesTheSettingsOfElasticMQ(t *testing.T) {
 			require.Equal(d, http.StatusOK, status, body)
 		}
 		require.Contains(d, d.said("check --data data"), "any access key is accepted")
+	})
+}
+
+func TestCompatIgnoresTheAccountInARNs(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.writeText("custom.conf", "queues { jobs { }, dead { } }")
+		d.start("compat", compatMachine+" --queues custom.conf")
+		d.awaitReadyz("127.0.0.1")
+		succeeds := func(request string) string {
+			status, body := d.fetch(drillEndpoint + request)
+			require.Equal(d, http.StatusOK, status, body)
+			return body
+		}
+		for _, arn := range []string{"arn:aws:sqs:us-east-1:123456789012:dead", "arn:aws:sqs:elasticmq:queue:dead", "dead"} {
+			policy := url.QueryEscape(`{"deadLetterTargetArn":"` + arn + `","maxReceiveCount":3}`)
+			attribute := "&Attribute.1.Name=RedrivePolicy&Attribute.1.Value=" + policy
+			succeeds("/?Action=CreateQueue&QueueName=new" + attribute)
+			succeeds("/queue/jobs?Action=SetQueueAttributes" + attribute)
+			succeeds("/?Action=ListMessageMoveTasks&SourceArn=" + arn)
+		}
+		require.Contains(d, succeeds("/queue/dead?Action=ListDeadLetterSourceQueues"), "/jobs<")
+		succeeds("/?Action=GetQueueUrl&QueueName=jobs&QueueOwnerAWSAccountId=123456789012")
 	})
 }
 
