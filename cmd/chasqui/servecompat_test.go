@@ -103,6 +103,19 @@ func TestCompatIgnoresTheAccountInARNs(t *testing.T) {
 	})
 }
 
+func TestCompatWarnsOfQueuesInAnotherAccount(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		const warning = "cannot reach the queues and messages of account "
+		d.writeText("custom.conf", "queues { jobs { } }")
+		d.startAndRead("before", compatMachine+" --queues custom.conf")
+		require.NotContains(d, d.log.String(), warning)
+		d.stop("before")
+		d.writeText("custom.conf", "aws.accountId = 123456789012, queues { jobs { } }")
+		d.startAndRead("after", compatMachine+" --queues custom.conf")
+		require.Contains(d, d.log.String(), warning+"000000000000")
+	})
+}
+
 func TestFlagsOverrideTheSettingsOfElasticMQ(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		d.writeText("custom.conf", compatConfig)

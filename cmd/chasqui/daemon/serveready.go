@@ -90,6 +90,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 		_, err := fmt.Fprintln(m.global.Stdout, "chasqui is ready as a tiebreaker. Clients use the other machines")
 		return err
 	}
+	m.warnOfUnreachableQueues(ctx)
 	next, where := "", " on one of the first three hosts"
 	if m.plan.State.HasNoPeers() {
 		where = ""
@@ -111,6 +112,23 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)
 	return err
+}
+
+// warnOfUnreachableQueues names the accounts whose queues no client reaches, because --compat without authentication
+// serves only one account. Declared queues of the same names would otherwise hide that the messages are elsewhere.
+func (m *allRoles) warnOfUnreachableQueues(ctx context.Context) {
+	if m.emulation == nil || m.Auth != "off" {
+		return
+	}
+	log := m.process.host.Log
+	others, err := accounts.OthersWithQueues(ctx, m.global, m.Data, m.Account)
+	if err != nil && ctx.Err() == nil {
+		log.Warn("cannot tell whether other accounts have queues", "error", err)
+	}
+	for _, account := range others {
+		log.Warn("clients cannot reach the queues and messages of account " + account + ", because --compat serves " +
+			"only account " + m.Account + ". To reach them, start with --account " + account)
+	}
 }
 
 // firstKeyCommand returns the arguments of the command for the first access key, or "" if none is needed. A single
