@@ -119,6 +119,19 @@ func TestThreeMachinesDeclareQueuesAtOnce(t *testing.T) {
 	})
 }
 
+func TestTheFirstKeyOfThreeMachinesReachesTheDeclaredQueues(t *testing.T) {
+	skipLongDrill(t)
+	runDrill(t, "", func(d *drill) {
+		d.writeText("queues.yaml", declaredJobs)
+		flags := "--auth on --account 123456789012 --queues queues.yaml --join " + d.run("host invite --found")
+		d.machine("127.0.0.2", flags)
+		d.machine("127.0.0.3", flags)
+		printed := d.startAndRead("127.0.0.1", "serve --data 127.0.0.1 --self 127.0.0.1 --listen 127.0.0.1:9324 "+
+			"--slots 1 --hosts 127.0.0.1,127.0.0.2,127.0.0.3 "+flags+smallJournal)
+		require.Contains(d, printed, "key create --root --account 123456789012")
+	})
+}
+
 func TestDeclaredQueuesLeaveANewClusterEmptyForARestore(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		d.writeText("queues.yaml", declaredJobs)

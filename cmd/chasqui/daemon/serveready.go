@@ -137,6 +137,8 @@ func (m *allRoles) firstKeyCommand(ctx context.Context) string {
 	switch {
 	case m.Auth != "on":
 		return ""
+	case m.plan.State == lifecycle.Founding && m.declaration != nil:
+		return accounts.RootKeyCommand(m.Account) // which has the declared queues
 	case m.plan.State == lifecycle.Founding:
 		return "key create --root"
 	case !m.plan.State.HasNoPeers():
