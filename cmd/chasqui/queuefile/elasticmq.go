@@ -22,6 +22,8 @@ type elasticMQ struct {
 	file    *File
 	names   map[string]string // what queues are called, by what the file calls them
 	keys    []string          // of the setting that is being read
+	// lowersTimes says that a time beyond the limit of SQS becomes that limit, instead of being a mistake.
+	lowersTimes bool
 }
 
 func readElasticMQ(path string, text []byte, source hocon.Source) (*File, error) {
@@ -230,7 +232,13 @@ func (e *elasticMQ) setting(q *Queue, key string, value any) error {
 		e.warn("%s: %s = %v is taken for %d seconds: as in ElasticMQ, only whole seconds count",
 			q.Name, key, value, read/time.Second)
 	}
-	return q.set(attribute, int(read/time.Second))
+	seconds := int(read / time.Second)
+	// A shorter retention would delete messages that the file says to keep, so that stays a mistake.
+	if limit, _ := attributeNamed(attribute); e.lowersTimes && seconds > limit.Most && key != "messageRetentionPeriod" {
+		e.warn("%s: %s = %v is lowered to %d seconds, the limit of SQS", q.Name, key, value, limit.Most)
+		seconds = limit.Most
+	}
+	return q.set(attribute, seconds)
 }
 
 // units are the units of time in HOCON, without the s of a plural. A number alone counts milliseconds.

@@ -68,6 +68,7 @@ func ReadServer(path string, text []byte, properties []Property, source hocon.So
 		content.Set(strings.Split(p.Name, "."), p.Value, p.Origin)
 	}
 	r := &serverReader{elasticMQ: newElasticMQ(content), source: source, values: map[string]any{}}
+	r.lowersTimes = true
 	for _, step := range []func() error{
 		r.readSections, r.readSettings, r.readListeners, r.readNodeAddress, r.readStorage, r.readQueues,
 		r.readStoredQueues, r.readTemplate,

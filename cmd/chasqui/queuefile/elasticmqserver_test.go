@@ -75,6 +75,18 @@ func TestMistakesInTheSettingsOfAServer(t *testing.T) {
 	}
 }
 
+func TestTimesBeyondTheLimitsOfSQSAreLowered(t *testing.T) {
+	server, err := readServer("queues.jobs { delay = 1 hour, receiveMessageWait = 30s, defaultVisibilityTimeout = 1 day }")
+	require.NoError(t, err)
+	want := map[string]string{"DelaySeconds": "900", "ReceiveMessageWaitTimeSeconds": "20", "VisibilityTimeout": "43200"}
+	require.Equal(t, want, server.Queues[0].Attributes)
+	require.Len(t, server.Warnings, 3)
+	require.Contains(t, server.Warnings[1], "a.conf, line 1: jobs: delay = 1 hour is lowered to 900 seconds")
+
+	_, err = readServer("queues.jobs.messageRetentionPeriod = 10000 days")
+	require.ErrorContains(t, err, "a.conf, line 1: ")
+}
+
 func TestPropertiesOverrideTheFile(t *testing.T) {
 	server, err := readServer("rest-sqs.bind-port = 1", Property{"rest-sqs.bind-port", "2", "JAVA_OPTS"})
 	require.NoError(t, err)
