@@ -58,6 +58,10 @@ func main() {
 		fmt.Fprintln(os.Stderr, "chasqui:", daemon.Entrypoint(os.Args[2:])) // it returns only if it fails
 		os.Exit(cli.ExitFailed)
 	}
+	if err := daemon.JoinServerUser(); err != nil {
+		fmt.Fprintln(os.Stderr, "chasqui:", err)
+		os.Exit(cli.ExitFailed)
+	}
 	var stdout, stderr io.Writer = os.Stdout, os.Stderr
 	queueOutput = func(g *cli.Global, restarter *cli.Restarter) {
 		stdout, stderr = cli.Queued(stdout), cli.Queued(stderr)

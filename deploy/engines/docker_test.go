@@ -184,4 +184,8 @@ queues { orders { defaultVisibilityTimeout = 10 seconds } }
 	require.Contains(t, *c.queueURL, "/123456789012/orders")
 	c.sendDuring("docker kill", restartFailuresMax, u.killAndStart)
 	c.receiveAll()
+
+	output, err := u.try("docker exec queues chasqui keyring create /usr/bin/keyring")
+	require.Error(t, err, "a command must not write files that the default image cannot read")
+	require.Contains(t, output, "runs as user 65532")
 }

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"chasqui/node/localcluster"
 )
 
 // The entry point of the -compat image. It runs before any host exists, so it uses the operating system directly.
@@ -27,11 +29,33 @@ func Entrypoint(args []string) error {
 			return err
 		}
 	}
+	if command[0] == "chasqui" {
+		if err := os.Setenv("container", "oci"); err != nil { // so that JoinServerUser keeps this choice of the user
+			return err
+		}
+	}
 	path, err := exec.LookPath(command[0])
 	if err != nil {
 		return err
 	}
 	return fmt.Errorf("run %s: %w", path, syscall.Exec(path, command, os.Environ()))
+}
+
+// compatContainer is the value of the variable "container" in the -compat image.
+const compatContainer = "chasqui-compat"
+
+// JoinServerUser changes a command that runs as root in the -compat image to the user of the server. "docker exec"
+// bypasses the entry point, and the default image could not read a key or a backup that root has written.
+func JoinServerUser() error {
+	if os.Getenv("container") != compatContainer || os.Getuid() != 0 {
+		return nil
+	}
+	info, err := os.Stat(filepath.Join(os.Getenv("CHASQUI_DATA"), localcluster.FileName)) // each start writes it anew
+	if err != nil {
+		return nil // no server has run
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	return becomeIf(int(owner.Uid), int(owner.Gid), func() bool { return true })
 }
 
 // containerCommand translates the arguments that Compose files and charts give to the image:
@@ -91,7 +115,12 @@ func leaveRoot(data string, files []string) error {
 	if owner.Uid == 0 && os.Chown(data, user, group) != nil {
 		return nil
 	}
-	if able, err := tryAs(user, group, func() bool { return unix.Access(data, unix.W_OK) == nil }); !able {
+	return becomeIf(user, group, func() bool { return unix.Access(data, unix.W_OK) == nil })
+}
+
+// becomeIf changes to a user for good, if this process can do so and a check then succeeds.
+func becomeIf(user, group int, check func() bool) error {
+	if able, err := tryAs(user, group, check); !able {
 		return err
 	}
 	if err := errors.Join(syscall.Setgid(group), syscall.Setuid(user)); err != nil {
