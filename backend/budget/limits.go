@@ -76,7 +76,7 @@ const (
 	// Commands that wait to be applied may take 1/arrivalParts of the limit, but at least arrivalBytesMin and at most
 	// arrivalBytesMax. One queue gets about half of that.
 	arrivalParts, arrivalBytesMin, arrivalBytesMax = 4, 32 << 20, 256 << 20
-	// A split brings up to splitBytesMax back into memory. That takes about a second, during which receives wait.
+	// A split brings up to splitBytesMax back into memory. That takes about a second, during which clients wait.
 	splitBytesMax = 64 << 20
 	// unwrittenBytesMax is how many bytes of segments may wait for the disk on a host with much memory.
 	unwrittenBytesMax = 256 << 20

@@ -191,10 +191,11 @@ func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 }
 
 // EarlyReloads returns the segments that follow the one of NextReload and should share its log entry. A segment has
-// only a few large messages, and an entry for each segment would double the cost of draining them.
+// only a few large messages, and an entry for each segment would double the cost of draining them. A split
+// needs all segments, and its clients wait for them.
 func (m *State) EarlyReloads(id PartitionID) (early []PendingReload) {
 	p := m.partition(id)
-	if p == nil || p.spilled == nil || !p.evicts(m.Level) {
+	if p == nil || p.spilled == nil || !p.evicts(m.Level) && !p.splitPending() {
 		return nil
 	}
 	first := p.spilled.first().number
@@ -202,7 +203,7 @@ func (m *State) EarlyReloads(id PartitionID) (early []PendingReload) {
 	p.spilled.segments.Ascend(func(r segment) bool {
 		messages += r.messages
 		bytes += r.size
-		if messages > headersAhead || bytes > reloadBytesMax {
+		if messages > headersAhead && !p.splitPending() || bytes > reloadBytesMax {
 			return false
 		}
 		if r.number != first {

@@ -20,7 +20,8 @@ import (
 //
 // A split waits until no message of the partition is spilled, evicted or marked for a move. Until then the new
 // partition does not exist, receives return Misrouted, and nothing more is spilled or marked for a move. The metadata
-// service splits a partition only if that wait is short (Splittable).
+// service splits a partition only if that wait is short (Splittable). The leader lets sends wait while messages return
+// from the disk, because producers could add messages faster than they return.
 
 // Layout says which partition of a queue has a key.
 type Layout struct {
@@ -251,6 +252,16 @@ func (m *State) Splittable(id PartitionID, messagesMax int, bytesMax int64) bool
 		return false
 	}
 	return messages+p.dedup.entries.Len() <= splitRowsMax
+}
+
+// SplitWaitsForDisk reports whether the split of a partition waits for messages to return from the disk.
+func (m *State) SplitWaitsForDisk(id PartitionID) bool {
+	p := m.partitions[id]
+	return p != nil && p.splitWaitsForDisk()
+}
+
+func (p *partition) splitWaitsForDisk() bool {
+	return p.splitPending() && (p.spilled != nil || p.splitWaitsForBodies())
 }
 
 func (p *partition) splitMustWait() bool {

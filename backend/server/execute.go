@@ -57,6 +57,10 @@ func (s *Server) execute(call *rpc.Call) {
 			s.receive(call, target, &request, began)
 			return
 		}
+		if waitsForSplit(target, &request) {
+			call.Reply((&queue.Result{Code: queue.Misrouted}).Encode()) // the client tries again after a pause
+			return
+		}
 		kind := kindIn(target, &request)
 		if s.capped(call, target, &request, kind) {
 			return
@@ -71,6 +75,15 @@ func (s *Server) execute(call *rpc.Call) {
 	if !s.throttled(call, target, &request) {
 		s.replicate(call, target, &request, began)
 	}
+}
+
+// waitsForSplit reports whether a command is a send that must wait until its partition is split.
+func waitsForSplit(target *slot.Slot, request *backend.Execute) bool {
+	if request.Kind != queue.KindSend || !target.SplitsWait() {
+		return false
+	}
+	c, err := request.Decode()
+	return err == nil && target.SendMustWait(c.Partition)
 }
 
 // throttled fails a call and returns true if the command exceeds the rate limit of its queue.

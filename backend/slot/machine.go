@@ -153,6 +153,7 @@ func (s *Slot) computeSize() (partitions int) {
 	s.source.Report(totals.Memory, s.holdings)
 	s.source.ReportUnwritten(s.unwritten())
 	s.snapshotBytes.Store(totals.Encoded)
+	s.splitsWait.Store(totals.SplitsWait)
 	if totals.Longest > s.limits.ResidentMax || s.limits.Budget.Load().Crowded() {
 		signal(s.backlog.spillWake)
 	}
