@@ -58,6 +58,9 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 	switch {
 	case drains && p.Roomy(id, part.Segment):
 		share := max(p.waiting.perPartition(id), waitingBytesMin)
+		if part.Consumed {
+			share = max(share, flowingBytesMin)
+		}
 		if part.Resident <= share {
 			return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false
 		}

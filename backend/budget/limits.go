@@ -46,8 +46,9 @@ const (
 	// The queues divide WaitingBytes for the messages that wait in memory, however much is free. The rest waits on the
 	// disk. So a steady flow needs no disk reads, and snapshots stay small, which keeps the log and a restart short.
 	WaitingBytes = 16 << 20
-	// A partition with up to waitingBytesMin stays in memory, because its active segment would take as much.
-	waitingBytesMin = 256 << 10
+	// A partition may always keep waitingBytesMin, because less is not worth a segment. With consumers it may keep
+	// flowingBytesMin, so that a steady flow stays in memory beside thousands of backlogs.
+	waitingBytesMin, flowingBytesMin = 64 << 10, 256 << 10
 	// reportPercent is the part of its limit from which a host tells its peers, so that they spill in time.
 	reportPercent = 25
 	// LowPercent is the part of the limit from which operators are warned, and no partition migrates to the host.
