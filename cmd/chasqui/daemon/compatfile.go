@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/queues"
@@ -100,7 +101,7 @@ func (o *javaOptions) findFile(g *cli.Global) (path string, text []byte, err err
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if info, statErr := os.Stat(path); statErr == nil && info.IsDir() {
+		if errors.Is(err, syscall.EISDIR) {
 			err = errors.New("it is a directory, which Docker creates if the file to mount does not exist")
 		}
 		if named != "" && path != named {

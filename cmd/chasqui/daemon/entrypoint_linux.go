@@ -1,31 +1,23 @@
 package daemon
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"chasqui/node/localcluster"
+	"chasqui/node/real/entrypoint"
 )
 
-// The entry point of the -compat image. It runs before any host exists, so it uses the operating system directly.
-
-// imageUser is the user and the group of the default image.
-const imageUser = 65532
+// The entry point of the -compat image.
 
 // Entrypoint replaces this process by the command that the arguments of a container stand for.
 func Entrypoint(args []string) error {
 	command := containerCommand(args)
 	if command[0] == "chasqui" && os.Getuid() == 0 {
-		if err := leaveRoot(os.Getenv("CHASQUI_DATA"), configurationFiles(args)); err != nil {
+		data := os.Getenv("CHASQUI_DATA")
+		files := append(configurationFiles(args), filepath.Join(data, keyringFile))
+		if err := entrypoint.LeaveRoot(data, files); err != nil {
 			return err
 		}
 	}
@@ -34,11 +26,7 @@ func Entrypoint(args []string) error {
 			return err
 		}
 	}
-	path, err := exec.LookPath(command[0])
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("run %s: %w", path, syscall.Exec(path, command, os.Environ()))
+	return entrypoint.Exec(command)
 }
 
 // compatContainer is the value of the variable "container" in the -compat image.
@@ -50,12 +38,8 @@ func JoinServerUser() error {
 	if os.Getenv("container") != compatContainer || os.Getuid() != 0 {
 		return nil
 	}
-	info, err := os.Stat(filepath.Join(os.Getenv("CHASQUI_DATA"), localcluster.FileName)) // each start writes it anew
-	if err != nil {
-		return nil // no server has run
-	}
-	owner := info.Sys().(*syscall.Stat_t)
-	return becomeIf(int(owner.Uid), int(owner.Gid), func() bool { return true })
+	// Each start of the server writes this file anew.
+	return entrypoint.BecomeOwnerOf(filepath.Join(os.Getenv("CHASQUI_DATA"), localcluster.FileName))
 }
 
 // containerCommand translates the arguments that Compose files and charts give to the image:
@@ -91,54 +75,3 @@ func containerCommand(args []string) []string {
 func configurationFiles(args []string) []string {
 	return append([]string{readJavaOptions(args).configFile.Value}, elasticMQPaths...)
 }
-
-// leaveRoot changes to the owner of the data directory. A directory of root, such as Docker creates for a bind mount,
-// first goes to the user of the default image, so that the data can move on to that image.
-//
-// The process stays root if the container may not change its user, or if only root can use the data or one of the
-// files. ElasticMQ runs in such containers too.
-func leaveRoot(data string, files []string) error {
-	info, err := os.Stat(data)
-	if err != nil {
-		return nil // the server creates the directory, or reports why it cannot
-	}
-	owner := info.Sys().(*syscall.Stat_t)
-	user, group := int(owner.Uid), int(owner.Gid)
-	if user == 0 {
-		user, group = imageUser, imageUser
-	}
-	files = append(files, filepath.Join(data, keyringFile))
-	canRead := func() bool { return !slices.ContainsFunc(files, isUnreadable) }
-	if able, err := tryAs(user, group, canRead); !able {
-		return err
-	}
-	if owner.Uid == 0 && os.Chown(data, user, group) != nil {
-		return nil
-	}
-	return becomeIf(user, group, func() bool { return unix.Access(data, unix.W_OK) == nil })
-}
-
-// becomeIf changes to a user for good, if this process can do so and a check then succeeds.
-func becomeIf(user, group int, check func() bool) error {
-	if able, err := tryAs(user, group, check); !able {
-		return err
-	}
-	if err := errors.Join(syscall.Setgid(group), syscall.Setuid(user)); err != nil {
-		return fmt.Errorf("change to user %d: %w", user, err)
-	}
-	return nil
-}
-
-// tryAs reports whether this process can become a user, and a check then succeeds. It is root again afterwards.
-func tryAs(user, group int, check func() bool) (able bool, err error) {
-	if syscall.Setgroups(nil) != nil || syscall.Setresgid(group, group, 0) != nil {
-		return false, nil
-	}
-	able = syscall.Setresuid(user, user, 0) == nil && check()
-	if err := errors.Join(syscall.Setresuid(0, 0, 0), syscall.Setresgid(0, 0, 0)); err != nil {
-		return false, fmt.Errorf("change back from user %d: %w", user, err)
-	}
-	return able, nil
-}
-
-func isUnreadable(path string) bool { return errors.Is(unix.Access(path, unix.R_OK), fs.ErrPermission) }
