@@ -30,6 +30,8 @@ type Partition struct {
 	Segment int
 	// Consumed says that the partition has consumers, and Locked that they find no free group in its window.
 	Consumed, Locked bool
+	// Backlogged says that new messages go to the disk.
+	Backlogged bool
 	// Splits says that a split waits for all segments.
 	Splits bool
 }
@@ -60,6 +62,9 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 		share := max(p.waiting.perPartition(id), waitingBytesMin)
 		if part.Consumed {
 			share = max(share, flowingBytesMin)
+		}
+		if part.Backlogged && !part.Consumed {
+			share = min(share, headBytesMax)
 		}
 		if part.Resident <= share {
 			return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false

@@ -49,6 +49,8 @@ const (
 	// A partition may always keep waitingBytesMin, because less is not worth a segment. With consumers it may keep
 	// flowingBytesMin, so that a steady flow stays in memory beside thousands of backlogs.
 	waitingBytesMin, flowingBytesMin = 64 << 10, 256 << 10
+	// A backlog without consumers keeps at most headBytesMax in memory, because each snapshot writes that again.
+	headBytesMax = 2 << 20
 	// reportPercent is the part of its limit from which a host tells its peers, so that they spill in time.
 	reportPercent = 25
 	// LowPercent is the part of the limit from which operators are warned, and no partition migrates to the host.

@@ -313,3 +313,22 @@ func TestASickFollowerCausesNoRefusal(t *testing.T) {
 	source.ReportUnwritten(30 * mib)
 	require.Empty(t, admit(), "its segments wait for its disk")
 }
+
+func TestWhatAPartitionKeepsOnAnEmptyHost(t *testing.T) {
+	kept := func(queues int, part Partition) int64 {
+		var holdings []*queue.Holding
+		for i := range queues {
+			holdings = append(holdings, &queue.Holding{Queue: uint64(i + 1), Memory: part.Resident})
+		}
+		load := Load{Limit: 8 << 30, Used: int64(queues) * part.Resident}
+		plan := Decide(Facts{Load: load, Holdings: slices.Values(holdings)})
+		part.ID.Queue, part.Segment = 1, queue.SegmentMessagesMax
+		keep, _ := plan.Keep(part)
+		return min(keep.Bytes, part.Resident)
+	}
+	require.EqualValues(t, 12<<20, kept(1, Partition{Resident: 12 << 20}), "a short burst")
+	require.EqualValues(t, 8<<20, kept(1, Partition{Resident: 17 << 20}), "a long burst")
+	require.EqualValues(t, 1<<20, kept(1, Partition{Resident: 12 << 20, Backlogged: true}), "the head of a backlog")
+	require.EqualValues(t, 32<<10, kept(1000, Partition{Resident: 200 << 10}), "many short backlogs")
+	require.EqualValues(t, 200<<10, kept(1000, Partition{Resident: 200 << 10, Consumed: true}), "many flows")
+}
