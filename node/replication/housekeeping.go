@@ -22,12 +22,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 	slow, firstTerm := !r.cfg.Preferred, r.group.HardState().Term
 	var followers []FollowerStatus
 	for round := 1; ; round++ {
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			return
-		}
-		if r.fsm.halted.Load() {
+		if !r.awaitCheck(ctx, timer) || r.fsm.halted.Load() {
 			return
 		}
 		// A candidate with a slow disk may lose election after election. Each vote for it makes this replica wait anew.
@@ -54,6 +49,26 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		}
 		r.reportSnapshot(failed)
 		timer.Reset(node.UntilAligned(clock, r.cfg.CheckInterval))
+	}
+}
+
+// awaitCheck waits for the timer, and returns false if ctx ends first. Meanwhile it takes the snapshots that a heavy
+// load makes due.
+func (r *Replica) awaitCheck(ctx context.Context, timer node.Timer) bool {
+	for {
+		select {
+		case <-timer.C():
+			return true
+		case <-ctx.Done():
+			return false
+		case <-r.fsm.logGrown:
+		}
+		if r.fsm.halted.Load() || r.groups.directoryDeleted.Load() || !r.snapshotDue() {
+			continue
+		}
+		if err := r.Snapshot(); err != nil {
+			return ctx.Err() == nil // the check tries again, and reports the error
+		}
 	}
 }
 

@@ -139,12 +139,30 @@ type fsm struct {
 	halt   func(index uint64, cause any)
 	// isInstalling reports whether a leader's snapshot is being installed.
 	isInstalling func() bool
+	// logGrown gets a value each time that growthStep bytes were applied. It has capacity 1, or is nil.
+	logGrown           chan struct{}
+	growth, growthStep int64
+}
+
+// countGrowth wakes the housekeeping early under a heavy load. A log can grow by hundreds of megabytes between two of
+// its checks, all of which a restart would read and apply.
+func (f *fsm) countGrowth(bytes int) {
+	f.growth += int64(bytes)
+	if f.growth < f.growthStep {
+		return
+	}
+	f.growth = 0
+	select {
+	case f.logGrown <- struct{}{}:
+	default:
+	}
 }
 
 // Apply applies one committed entry. It panics if the entry cannot be decoded, because this host must not continue with
 // a state that differs from the others'.
 func (f *fsm) Apply(log *raft.Log) any {
 	defer f.lastApplied.Store(log.Index)
+	f.countGrowth(len(log.Data))
 	if to, ok := decodeLevel(log.Data); ok {
 		if to > f.groupLevel() && f.prepareLevel(to) == nil { // checks support for it, and persists it
 			f.setLevel(to)

@@ -110,6 +110,20 @@ func TestAllHostsRestart(t *testing.T) {
 	})
 }
 
+// A restart applies the log after the newest snapshot, so that log must stay short under any load.
+func TestAFastGrowingLogGetsASnapshotBetweenChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.SnapshotBytes, cfg.TrailingBytes, cfg.CheckInterval = 64<<10, 8<<10, time.Hour
+		leader := newTestCluster(t, 3, cfg).leader(t)
+		for i := range 100 {
+			_, err := leader.propose(fmt.Sprintf("%01000d", i))
+			require.NoError(t, err)
+		}
+		eventually(t, "a snapshot", func() bool { return leader.replica.Status().SnapshotIndex > 0 })
+	})
+}
+
 func TestAReturningFollowerGetsASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
