@@ -42,6 +42,8 @@ type Store struct {
 	next       uint64 // the number of the next file
 	round      uint64 // of Sweep
 	probeRound uint64 // of probeFiles
+	// locationsPeak is the largest size of locations that Sweep has seen.
+	locationsPeak int
 	// checked is where Check goes on: at this segment of this file.
 	checked struct {
 		file uint64
@@ -448,6 +450,7 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		s.mu.Unlock()
 	}
 	s.mu.Lock()
+	s.locationsPeak = max(s.locationsPeak, len(s.locations))
 	stays := map[uint64]int64{} // bytes of damaged segments, by their files
 	for id, at := range s.locations {
 		if at.round != round {
@@ -455,6 +458,10 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		} else if at.damaged {
 			stays[at.file] += int64(at.size)
 		}
+	}
+	if len(s.locations) < s.locationsPeak/4 { // a map keeps the memory of its largest size
+		s.locations = maps.Collect(maps.All(s.locations))
+		s.locationsPeak = len(s.locations)
 	}
 	var free, sparse []uint64
 	for _, number := range slices.Sorted(maps.Keys(s.files)) {
