@@ -79,6 +79,16 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 	return Keep{}, true
 }
 
+// ReloadAtOnce returns how many headers a partition may reload with one log entry, if a segment has up
+// to so many messages. They take at most a quarter of its share.
+func (p *Plan) ReloadAtOnce(queueID uint64, segment int) int {
+	few := fewSegments * segment
+	if !p.Roomy(queueID, few) {
+		return 0
+	}
+	return int(min(int64(few), p.waiting.perPartition(queueID)/4/queue.HeaderBytes))
+}
+
 // MaySearch reports whether a partition may reload a segment to find messages that are not locked.
 func (p *Plan) MaySearch(part Partition) bool {
 	return p.Roomy(part.ID.Queue, part.Segment) || p.mayWiden(part)

@@ -72,7 +72,7 @@ const (
 	OverdraftBytes = DiskBytesMin
 	// The allowance for windows is 1/searchParts of the limit, and at most the overdraft for draining.
 	searchParts = 4
-	// A partition above its share may keep fewSegments and fewBytes, which are more than reloads bring.
+	// A partition above its share may keep fewSegments and fewBytes, which are more than its reloads bring.
 	fewSegments, fewBytes = 3, 1 << 20
 	// On an overdrawn host, turnsMax partitions of a slot may each reload turnBytes more than they had.
 	turnsMax, turnBytes = 16, 256 << 10

@@ -33,7 +33,7 @@ const (
 	// headersAhead is how many messages are reloaded ahead at least, if their bodies stay on the disk. Two segments of
 	// large messages would not be enough for many consumers.
 	headersAhead = 64
-	// reloadBytesMax bounds the segments of large messages that are read for one log entry.
+	// reloadBytesMax bounds the segments that are read for one log entry.
 	reloadBytesMax = 2 << 20
 	// groupsScanMax is how many groups of a FIFO queue are asked for a message that no consumer has received.
 	groupsScanMax = 16
@@ -190,10 +190,10 @@ func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 	return PendingReload{Partition: id, Segment: r.export(p.log.segmentsID()), log: true, offset: p.next()}, true
 }
 
-// EarlyReloads returns the segments that follow the one of NextReload and should share its log entry. A segment has
-// only a few large messages, and an entry for each segment would double the cost of draining them. A split
-// needs all segments, and its clients wait for them.
-func (m *State) EarlyReloads(id PartitionID) (early []PendingReload) {
+// EarlyReloads returns the segments that follow the one of NextReload and should share its log entry, which then
+// brings about messagesMax messages. With an entry for each segment, consumers would get only one segment per round
+// trip between the hosts. A split needs all segments, and its clients wait for them.
+func (m *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingReload) {
 	p := m.partition(id)
 	if p == nil || p.spilled == nil || !p.evicts(m.Level) && !p.splitPending() {
 		return nil
@@ -203,7 +203,7 @@ func (m *State) EarlyReloads(id PartitionID) (early []PendingReload) {
 	p.spilled.segments.Ascend(func(r segment) bool {
 		messages += r.messages
 		bytes += r.size
-		if messages > headersAhead && !p.splitPending() || bytes > reloadBytesMax {
+		if messages > max(messagesMax, headersAhead) && !p.splitPending() || bytes > reloadBytesMax {
 			return false
 		}
 		if r.number != first {

@@ -175,7 +175,7 @@ func spilledLarge(t *testing.T) *limitTest {
 func TestSegmentsOfLargeMessagesAreReloadedTogether(t *testing.T) {
 	l, id := spilledLarge(t), PartitionID{Queue: 1}
 	first, _ := l.machine.NextReload(id)
-	early := l.machine.EarlyReloads(id)
+	early := l.machine.EarlyReloads(id, 1000)
 	require.Len(t, early, 14, "2 MiB with the first segment")
 
 	tooSoon := early[0].Command(early[0].Segment.Records)
@@ -189,4 +189,17 @@ func TestSegmentsOfLargeMessagesAreReloadedTogether(t *testing.T) {
 func TestAHeaderAllocatesNothingForItsBody(t *testing.T) {
 	header := content{evicted: &BodyRef{size: 64 << 10}}
 	require.Zero(t, testing.AllocsPerRun(10, header.detach))
+}
+
+func TestSegmentsOfSmallMessagesAreReloadedTogether(t *testing.T) {
+	l, id := newLimitTest(t, false), PartitionID{Queue: 1}
+	l.machine.Level = feature.EvictedBodies
+	for i := range 200 {
+		l.apply(1, Command{Kind: KindSend, Sends: make([]Send, 10)})
+		if i == 9 {
+			l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 100}})
+		}
+	}
+	require.Len(t, l.machine.EarlyReloads(id, 1000), 9)
+	require.Empty(t, l.machine.EarlyReloads(id, 0), "without memory to spare")
 }
