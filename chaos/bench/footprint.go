@@ -33,6 +33,8 @@ const (
 	containerBytes = 256 * mib
 	// recoveryTime is how long a host gets to return its memory after a load.
 	recoveryTime = 8 * time.Second
+	// A request causes a few more writes within settleTime, which record its usage and end its session.
+	settleTime = 80 * time.Second
 	// idleTime is how long the writes of an idle host are counted. The kernel writes dirty pages every 30 seconds.
 	idleTime = time.Minute
 )
@@ -68,6 +70,9 @@ func idleHost(r *footprintRun) error {
 		return err
 	}
 	r.note("memory", r.sum("status", "VmRSS:")/1024, "MiB", 56)
+	if err := pause(r.ctx, settleTime); err != nil {
+		return err
+	}
 	before := r.sum("io", "write_bytes:")
 	if err := pause(r.ctx, idleTime); err != nil {
 		return err
