@@ -85,6 +85,15 @@ func (g *Group) Forget() {
 	g.leader = ""
 }
 
+// ForgetHost is Forget if the member that answered last has this address.
+func (g *Group) ForgetHost(address string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leader == address {
+		g.leader = ""
+	}
+}
+
 var errNobody = errors.New("no member of the group is known")
 
 // Search takes one request from host to host.
