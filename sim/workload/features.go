@@ -72,7 +72,7 @@ var features = slices.Concat([]Feature{
 	ofEdges.row("fifo-forward", func(e *Edge) bool { return e.Kind == ForwardEdge && isFIFOName(e.From) }, nil),
 	ofEdges.row("http-subscriber", func(e *Edge) bool { return e.Kind == SubscriptionEdge && e.To == "" }, nil),
 	ofEdges.row("function", func(e *Edge) bool { return e.Kind == PushEdge && e.Format == lambdaFormat },
-		func(e *Edge) { e.Format = "" }),
+		func(e *Edge) { e.Format, e.BatchSize = "", 0 }),
 	ofEdges.row("seek", func(e *Edge) bool { return e.Kind == ConsumeEdge && e.Change > 0 },
 		func(e *Edge) { e.Change = 0 }),
 	field(ofEdges, "webhook-command", func(e *Edge) *int { return &e.NewHeaders }),
