@@ -71,3 +71,13 @@ func TestAMixedBatchLeavesNoSeedOut(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacementLeavesNoFaultOfAnEarlierSpare(t *testing.T) {
+	require.NoError(t, Draw(1000002082250080).Validate())
+}
+
+func TestABatchSizeGoesWithItsFunction(t *testing.T) {
+	for _, edge := range Draw(1000002082250031).Workload.Network.Edges {
+		require.False(t, edge.BatchSize > 0 && edge.Format == "", "%+v", edge)
+	}
+}

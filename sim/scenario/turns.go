@@ -180,6 +180,7 @@ func (d *drawer) weakenLeaders() {
 // replaceMetadata leaves out the faults that exclude the replacement of a metadata host, and adds the replacement.
 func (d *drawer) replaceMetadata() {
 	d.editFaults(func(f *Fault) bool { return !f.Stays && !f.Kind.is(movesHosts|losesDisks) })
+	d.take(func(s *Scenario) { s.Topology.SpareMetadata = 0 }) // no fault may name the spares of an earlier replacement
 	d.addMetadataReplacement()
 	d.Haste, d.Topology.Consoles = false, d.consoles()
 }
