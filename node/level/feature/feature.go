@@ -238,3 +238,9 @@ const (
 	// BackupFingerprints makes the catalog record which keys of the keyring its latest backups need.
 	BackupFingerprints = 12
 )
+
+// Level 13.
+const (
+	// ClockJumps postpones the expiry of messages after the replicated time has jumped ahead.
+	ClockJumps = 13
+)
