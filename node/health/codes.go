@@ -291,6 +291,9 @@ type kind struct {
 	failsRequests bool
 	// advance is set for a warning that comes ahead of the harm. The cluster stays healthy, so that upgrades go on.
 	advance bool
+	// ofSetup is set for a warning about how the cluster was set up. A trial may keep it forever, and "chasqui status" is
+	// the health check of containers, so the cluster stays healthy.
+	ofSetup bool
 	// ofQueue is set if the owner of a queue must act, and no host is at fault.
 	ofQueue bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
@@ -435,7 +438,7 @@ var kinds = map[Code]kind{
 	BackupLost: {severity: Warning, advance: true, ofSubject: true,
 		remedy: "Check that the destination is mounted, and that nothing else deletes or changes its files. The schedule " +
 			"makes a new backup, but older backups may be lost. This warning stays for a day."},
-	BackupSameDisk: {severity: Warning, advance: true, ofSubject: true,
+	BackupSameDisk: {severity: Warning, ofSetup: true, ofSubject: true,
 		remedy: "Mount the backup disk or file server at the destination, or send the backups to S3."},
 	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has exited, rerun it with --again, " +
@@ -543,7 +546,12 @@ func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
-func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance }
+func (c Code) Unhealthy() bool {
+	return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance && !c.IsAboutSetup()
+}
+
+// IsAboutSetup reports whether the code describes a risk in the setup of a cluster that works.
+func (c Code) IsAboutSetup() bool { return kinds[c].ofSetup }
 
 // BelongsToQueue reports whether the code is a warning for the owner of one queue or topic.
 func (c Code) BelongsToQueue() bool { return kinds[c].ofQueue }

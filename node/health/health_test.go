@@ -146,3 +146,14 @@ func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
 func TestANewCodeHasTheLevelOfThisProgram(t *testing.T) {
 	require.Equal(t, level.Newest, Code("new").Level(), "add a row with the codes of the last release to releasedCodes")
 }
+
+// The health check of the Compose files is a plain "chasqui status".
+func TestProblemsWithTheSetupLeaveTheClusterHealthy(t *testing.T) {
+	require.True(t, BackupSameDisk.IsAboutSetup())
+	for _, code := range Codes() {
+		if code.IsAboutSetup() {
+			require.False(t, code.Unhealthy(), code)
+			require.True(t, code.waitsAt(code.Level()-1), "an earlier program would take %s for critical", code)
+		}
+	}
+}

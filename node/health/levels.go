@@ -22,6 +22,7 @@ var releasedCodes = [...][]Code{
 	10: {AddressLost, CapReached, CatalogRewound, LinkBroken, PolicyOutdated},
 	11: {AloneOutdated, BackupFails, CapNear, CopyIncomplete, DeliveryMoved, HostRestarts, LayoutUnsafe, LimitAhead,
 		LogStalled, NameUnresolved, ReadsFail, SendsDeduplicated, SubscriptionFull, TopicUnheard, WebhookRefused},
+	12: {BackupLost, BackupSameDisk, FilesLost, KeyringFileLost},
 }
 
 // Level returns the lowest level of a program that knows the code.

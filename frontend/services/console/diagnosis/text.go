@@ -59,6 +59,8 @@ func (v Verdict) Text() string {
 		return v.concern.sentence().headline()
 	case HostProblems:
 		return countText(v.count, "One problem", "problems")
+	case SetupProblems:
+		return countText(v.count, "One problem", "problems") + " with the setup"
 	case Notices:
 		return noticeHeadlines[v.category]
 	case MessagesLost:

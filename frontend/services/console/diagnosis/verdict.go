@@ -15,6 +15,7 @@ type VerdictKind int
 // The kinds of verdicts, the least urgent first.
 const (
 	AllWell             VerdictKind = iota
+	SetupProblems                   // everything works, but the setup puts data at risk
 	QueuesNeedAttention             // queues have concerns, but all queues make progress
 	MessagesLost                    // subscribers did not get messages of a topic
 	Notices                         // clients or deliveries have problems, and the hosts are well
@@ -33,7 +34,7 @@ type Verdict struct {
 	// Since is the start of the condition, or nil if the start is unknown or not unique.
 	Since *time.Time
 
-	count    int             // QueuesNeedAttention: the queues; HostProblems: the incidents
+	count    int             // QueuesNeedAttention: the queues; HostProblems, SetupProblems: the incidents
 	category health.Category // Notices
 	concern  *Concern        // QueueStalled
 	served   metadata.Served // RequestsFail
@@ -62,7 +63,7 @@ func (s *summary) add(incident *Incident) {
 // Verdict returns the most urgent fact about the cluster. served has the recent request counts, and concerns is a
 // result of [Concerns].
 func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict {
-	var failures, losses, notices, problems summary
+	var failures, losses, notices, problems, setup summary
 	var category health.Category // of the first notice; notices of other categories are ignored
 	for _, incident := range d.Incidents() {
 		switch {
@@ -70,6 +71,8 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 			failures.add(&incident)
 		case incident.Code.IsPastLoss() && incident.Code != health.CatalogRewound:
 			losses.add(&incident)
+		case incident.Code.IsAboutSetup(): // it may stay for years, and must not hide what has just happened
+			setup.add(&incident)
 		case incident.Severity != health.Notice:
 			problems.add(&incident)
 		case notices.count == 0 || incident.Code.Category() == category:
@@ -100,6 +103,8 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 		return Verdict{Kind: MessagesLost, Severity: losses.severity}
 	case len(concerns) > 0:
 		return Verdict{Kind: QueuesNeedAttention, Severity: health.Warning, count: len(concerns)}
+	case setup.count > 0:
+		return Verdict{Kind: SetupProblems, Severity: setup.severity, count: setup.count}
 	default:
 		return Verdict{Kind: AllWell}
 	}

@@ -46,6 +46,10 @@ func TestTheWorstIsTheVerdict(t *testing.T) {
 		{want: "All is well"},
 		{problems: problems(health.CatalogRewound), want: "One problem", severity: health.Warning},
 		{served: metadata.Served{{Done: 9, Failed: 1}}, want: "All is well"}, // SDKs have repeated it
+		{problems: problems(health.BackupSameDisk), want: "One problem with the setup", severity: health.Warning},
+		{problems: problems(health.BackupSameDisk), queues: 1, want: "One queue needs attention", severity: health.Warning},
+		{problems: problems(health.BackupSameDisk, health.ClientDenied), want: "Client requests are being rejected",
+			severity: health.Notice},
 		{queues: 1, want: "One queue needs attention", severity: health.Warning},
 		{queues: 2, want: "2 queues need attention", severity: health.Warning},
 		{problems: problems(health.TopicLost), want: "Subscribers did not get messages", severity: health.Warning},
