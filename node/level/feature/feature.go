@@ -243,4 +243,12 @@ const (
 const (
 	// ClockJumps postpones the expiry of messages after the replicated time has jumped ahead.
 	ClockJumps = 13
+	// ScheduleOwners lets only the user or role that has created a schedule replace it.
+	ScheduleOwners = 13
+	// SealedPasswords encrypts the passwords of HTTPS subscribers. Earlier frontends would send no password.
+	SealedPasswords = 13
+	// StoredLogouts lets frontends call metadata.MethodLogouts.
+	StoredLogouts = 13
+	// ConsoleTransport makes a frontend tell "chasqui check" whether its web console uses TLS.
+	ConsoleTransport = 13
 )
