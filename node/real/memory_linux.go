@@ -21,20 +21,31 @@ func memoryMax() int64 {
 	return memoryWithin(int64(info.Totalram)*int64(info.Unit), os.DirFS("/"))
 }
 
-// memoryWithin returns the least of most and the limits of this process's control groups. root is the machine's file
-// system.
+// memoryWithin returns the least of most and the limits of this process's container and control groups. root is the
+// machine's file system.
 func memoryWithin(most int64, root fs.FS) int64 {
+	lowerTo := func(number string, unit int64) {
+		if limit, err := strconv.ParseInt(number, 10, 64); err == nil && limit > 0 && limit <= most/unit { // or "max"
+			most = limit * unit
+		}
+	}
+	// LXC sets its limit on a group that the container cannot see, and shows it only here.
+	lowerTo(valueOf(textOf(root, "/proc/meminfo"), "MemTotal:"), 1<<10)
+
 	versions := []controlGroups{
-		{fsType: "cgroup", controller: "memory", usualMount: "/sys/fs/cgroup/memory", limit: "memory.limit_in_bytes"},
-		{fsType: "cgroup2", usualMount: "/sys/fs/cgroup", limit: "memory.max"},
+		{fsType: "cgroup", controller: "memory", usualMount: "/sys/fs/cgroup/memory",
+			limits: []string{"memory.limit_in_bytes"}},
+		// Above memory.high the kernel does not kill a process, but slows it down until it is useless.
+		{fsType: "cgroup2", usualMount: "/sys/fs/cgroup", limits: []string{"memory.max", "memory.high"}},
 	}
 	for _, groups := range versions {
 		mount, own := groups.locate(root)
 		for ; ; own = path.Dir(own) {
-			text := textOf(root, path.Join(mount, own, groups.limit))
-			if limit, err := strconv.ParseInt(text, 10, 64); err == nil && limit > 0 { // or "max"
-				most = min(most, limit)
+			for _, file := range groups.limits {
+				lowerTo(textOf(root, path.Join(mount, own, file)), 1)
 			}
+			// Version 1 also shows the limit of the groups above the mount, such as that of an ECS task.
+			lowerTo(valueOf(textOf(root, path.Join(mount, own, "memory.stat")), "hierarchical_memory_limit"), 1)
 			if own == "/" {
 				break
 			}
@@ -44,7 +55,10 @@ func memoryWithin(most int64, root fs.FS) int64 {
 }
 
 // controlGroups says where one version of control groups keeps the limits of memory; see cgroups(7).
-type controlGroups struct{ fsType, controller, usualMount, limit string }
+type controlGroups struct {
+	fsType, controller, usualMount string
+	limits                         []string // files that contain a number of bytes
+}
 
 // locate returns where the groups are mounted, and the group of this process below that folder.
 func (g controlGroups) locate(root fs.FS) (mount, own string) {
@@ -66,6 +80,16 @@ func (g controlGroups) locate(root fs.FS) (mount, own string) {
 		}
 	}
 	return g.usualMount, path.Join("/", own)
+}
+
+// valueOf returns the second word of the line that begins with the word key, or "".
+func valueOf(text, key string) string {
+	for line := range strings.Lines(text) {
+		if words := strings.Fields(line); len(words) >= 2 && words[0] == key {
+			return words[1]
+		}
+	}
+	return ""
 }
 
 // textOf returns the text of a file, or "" if the file cannot be read: most machines lack some of these files.

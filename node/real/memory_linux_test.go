@@ -34,7 +34,18 @@ func TestAContainerLimitsTheMemory(t *testing.T) {
 			"cg/both/b.service/memory.limit_in_bytes": file("200")}, 200},
 		"of version 2, with more lines": {fstest.MapFS{"proc/self/cgroup": file("0::/a\n1:name=systemd:/"),
 			"sys/fs/cgroup/a/memory.max": file("300")}, 300},
+		"MemoryHigh of a unit": {fstest.MapFS{"proc/self/cgroup": file("0::/a.slice/b.service"),
+			"sys/fs/cgroup/a.slice/b.service/memory.max":  file("400"),
+			"sys/fs/cgroup/a.slice/b.service/memory.high": file("350")}, 350},
+		"MemoryHigh of a slice": {fstest.MapFS{"proc/self/cgroup": file("0::/a.slice/b.service"),
+			"sys/fs/cgroup/a.slice/b.service/memory.high": file("max"),
+			"sys/fs/cgroup/a.slice/memory.high":           file("250")}, 250},
+		"of an ECS task": {fstest.MapFS{"sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712"),
+			"sys/fs/cgroup/memory/memory.stat": file("cache 5\nhierarchical_memory_limit 700\nhierarchical_memsw_limit 9")}, 700},
 	} {
 		require.Equal(t, test.want, memoryWithin(1000, test.files), name)
 	}
+	lxc := fstest.MapFS{"proc/meminfo": file("MemTotal:         204800 kB\nMemFree:          1024 kB")}
+	require.EqualValues(t, 200<<20, memoryWithin(1<<30, lxc))
+	require.EqualValues(t, 100<<20, memoryWithin(100<<20, lxc))
 }
