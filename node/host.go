@@ -35,6 +35,9 @@ type Host struct {
 	OpenFilesMax int
 	// MemoryMax is how many bytes of memory the process may use; 0 if that is not known.
 	MemoryMax int64
+	// BootID identifies the running kernel, so that all processes and containers of a machine have the same. It is "" if
+	// it is not known.
+	BootID string
 	// Disk is the host's data folder. Every path given to it is relative to that folder.
 	Disk Disk
 	// Random is the host's source of unpredictable bytes. It is safe for concurrent use.
@@ -209,6 +212,29 @@ type InodeDisk interface {
 	// FreeInodes returns how many files can still be made. ok is false if there is no limit, or if it is unknown.
 	FreeInodes() (free int64, ok bool)
 }
+
+// SharedDisk is a Disk whose file system may hold the files of other programs too.
+type SharedDisk interface {
+	// Used returns the bytes of all files in the file system. ok is false if that is unknown.
+	Used() (bytes int64, ok bool)
+}
+
+// VolatileDisk is a Disk that may lose its files although every sync has succeeded.
+type VolatileDisk interface {
+	// Lifetime returns how long the files are kept.
+	Lifetime() (Lifetime, error)
+}
+
+// Lifetime says which ordinary event deletes the files of a Disk.
+type Lifetime int
+
+// The lifetimes.
+const (
+	Persistent            Lifetime = iota // no such event is known
+	UntilReboot                           // the files are in memory
+	UntilContainerRemoval                 // the files are in the writable layer of a container
+	UntilPodRemoval                       // the files are in an emptyDir volume of Kubernetes
+)
 
 // File is an open file. ReadAt and WriteAt may be called concurrently on ranges that do not overlap. Nothing is
 // durable before Sync returns nil.

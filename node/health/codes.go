@@ -33,11 +33,17 @@ const (
 	// FilesLost: files of a running host were deleted, truncated, replaced or moved, so the host could not restart. The
 	// subject is the host.
 	FilesLost Code = "files-lost"
+	// DataVolatile: the data directory of a host is in memory (tmpfs, ramfs or a RAM disk), or is deleted with its
+	// container or pod. The subject is the host.
+	DataVolatile Code = "data-volatile"
 	// DataLost: so many replicas of a Raft group have lost their data that they cannot recover it from the other replicas.
 	// The group is unavailable.
 	DataLost Code = "data-lost"
 	// CatalogRewound: the catalog or a shard has continued from so few replicas that acknowledged changes may be lost.
 	CatalogRewound Code = "catalog-rewound"
+	// WritesLost: a Raft group has continued without acknowledged writes, usually because a machine has returned from a
+	// VM snapshot. One host still has these writes, and has exited to keep them. The subject is the group.
+	WritesLost Code = "writes-lost"
 	// ConnectionsLow: the host is close to its limit of client connections.
 	ConnectionsLow Code = "connections-low"
 	// ConnectionsFull: clients are rejected because the host has reached its connection limit.
@@ -213,6 +219,9 @@ const (
 	// LayoutUnsafe: the loss of one data center or host would make a Raft group unavailable, even if all its replicas were
 	// in sync. Either one data center has at least half of the replicas, or there are only two replicas.
 	LayoutUnsafe Code = "layout-unsafe"
+	// MachineShared: hosts with different addresses run on one kernel, for example as containers, and the loss of that
+	// machine would make a Raft group unavailable.
+	MachineShared Code = "machine-shared"
 	// AloneOutdated: the first machine of a cluster that has grown still starts with --alone.
 	AloneOutdated Code = "alone-outdated"
 	// CellForgotten: the managers of a cell have lost their state.
@@ -337,6 +346,12 @@ var kinds = map[Code]kind{
 	LayoutUnsafe: {severity: Notice, category: CategoryLayout, ofSubject: true,
 		remedy: "Add hosts, so that no data center and no host has half of the replicas. That takes three of each: " +
 			"see docs/data-centers.md. Until then, keep backups at another site."},
+	MachineShared: {severity: Warning, ofSetup: true, ofSubject: true,
+		remedy: "Unless this is a trial, move the hosts to separate machines, one at a time: see docs/cluster.md. " +
+			"Until then, keep backups on another machine."},
+	DataVolatile: {severity: Warning, ofSetup: true, ofSubject: true,
+		remedy: "Unless this is a trial, move the data to a disk or a persistent volume before the next restart: " +
+			"see \"The data directory is not on a disk\" in docs/disaster.md."},
 	AloneOutdated: {severity: Notice, category: CategorySetting, ofSubject: true,
 		remedy: "In the settings of this machine, replace --alone with the same --hosts as on the other two. " +
 			"Then restart it."},
@@ -347,6 +362,10 @@ var kinds = map[Code]kind{
 	CatalogRewound: {severity: Warning, ofSubject: true, keep: lossKeep,
 		remedy: "Do not create queues until you have checked that \"chasqui audit\" has the latest changes. " +
 			"See \"The catalog is lost\" in docs/disaster.md."},
+	WritesLost: {severity: Critical, ofSubject: true, keep: lossKeep,
+		remedy: "Keep the data directory of that host, because it is the only copy. First save its messages with " +
+			"\"chasqui export\", and then follow \"A machine has returned from a snapshot\" in docs/disaster.md. " +
+			"This problem stays for a day."},
 	ConnectionsLow:  {severity: Warning, remedy: remedyConnections},
 	ConnectionsFull: {severity: Critical, remedy: remedyConnections},
 	AddressLost: {severity: Critical, remedy: "Give the machine its old address back. To keep the new one, see " +
@@ -488,8 +507,9 @@ var kinds = map[Code]kind{
 		remedy: "Keep the other hosts running. If the lag does not shrink, check the disk, " +
 			"CPU and network of the lagging host."},
 	StateMismatch: {severity: Critical, ofSubject: true,
-		remedy: "Keep the data directories of all replicas: a host is broken, or chasqui has a bug. " +
-			"Move away the data directory of the replica that has diverged, and follow \"A disk is lost\" in docs/disaster.md."},
+		remedy: "Keep the data directories of all replicas: a host is broken, a machine has returned from a snapshot, or " +
+			"chasqui has a bug. The replica that has diverged may have the only copy of some messages, so export them " +
+			"first: see \"A machine has returned from a snapshot\" in docs/disaster.md."},
 	GroupStopped: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data directories, and report the line of the host's log that names the entry. Nothing is lost: " +
 			"a version of chasqui that can apply the entry continues from it."},

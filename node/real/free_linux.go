@@ -22,12 +22,22 @@ func availableBytes(stat *unix.Statfs_t) int64 {
 
 // FreeInodes implements node.InodeDisk. Free reports the errors of the same calls.
 func (d *disk) FreeInodes() (free int64, ok bool) {
+	stat, err := d.statFileSystem()
+	return int64(min(stat.Ffree, math.MaxInt64)), err == nil && stat.Files != 0 // btrfs has no count
+}
+
+// Used implements node.SharedDisk. Free reports the errors of the same calls.
+func (d *disk) Used() (bytes int64, ok bool) {
+	stat, err := d.statFileSystem()
+	return int64(stat.Blocks-stat.Bfree) * int64(cmp.Or(stat.Frsize, stat.Bsize)), err == nil
+}
+
+func (d *disk) statFileSystem() (stat unix.Statfs_t, err error) {
 	folder, err := d.openOnly(".")
 	if err != nil {
-		return 0, false
+		return stat, err
 	}
 	defer folder.Close()
-	var stat unix.Statfs_t
 	err = onDescriptor(folder, func(fd int) error { return unix.Fstatfs(fd, &stat) })
-	return int64(min(stat.Ffree, math.MaxInt64)), err == nil && stat.Files != 0 // btrfs has no count
+	return stat, err
 }

@@ -78,6 +78,7 @@ func New(opts Options) (node.Host, error) {
 		VirtualIPs:   addresses{},
 		OpenFilesMax: openMax(),
 		MemoryMax:    memoryMax(),
+		BootID:       bootID(),
 		Random:       random{},
 		Log:          node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
 		Problems:     health.NewList(clock{}.Now),

@@ -50,6 +50,7 @@ func New(opts Options) (node.Host, error) {
 		Network:    network{card},
 		External:   outside{network{card}},
 		VirtualIPs: addresses{card},
+		BootID:     opts.Name, // a simulated machine runs one process
 		Random:     random{},
 		Log:        node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
 		Problems:   health.NewList(clock{}.Now),

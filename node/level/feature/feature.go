@@ -251,4 +251,8 @@ const (
 	StoredLogouts = 13
 	// ConsoleTransport makes a frontend tell "chasqui check" whether its web console uses TLS.
 	ConsoleTransport = 13
+	// BootIDs adds to the vitals of a host which kernel it runs on.
+	BootIDs = 13
+	// TermHistories makes snapshots say where the latest terms of the Raft log ended.
+	TermHistories = 13
 )
