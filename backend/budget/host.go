@@ -147,6 +147,13 @@ func (h *Host) Refresh() {
 	h.plan.Store(nil)
 }
 
+// Stored returns the disk space of all queues.
+func (h *Host) Stored() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.stored
+}
+
 // Largest returns the n queues that hold the most of a resource, the largest first. It is for operators. So unlike the
 // plan, it lists the consumer groups of a message log separately: purging the log would not free their space.
 func (h *Host) Largest(r Resource, n int) []queue.Holding {

@@ -9,6 +9,7 @@ import (
 	"chasqui/backend/caps"
 	"chasqui/backend/history"
 	"chasqui/backend/queue"
+	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/replication"
@@ -20,6 +21,10 @@ import (
 
 // largestQueuesShown is how many of the largest queues a problem names.
 const largestQueuesShown = 3
+
+// The queues count as a cause of a full disk if they store at least causeBytesMin, and 1/causeParts of the used bytes.
+// The part is small, because the snapshots and the other hosts of a machine store the same messages again.
+const causeBytesMin, causeParts = 1 << 20, 10
 
 func (s *Server) reportMemoryFull() {
 	s.host.Problems.Clear(health.MemoryLow, "")
@@ -131,11 +136,7 @@ func (s *Server) describeLargestQueues(r budget.Resource) string {
 	var names []string
 	largest := s.budget.Largest(r, largestQueuesShown)
 	for _, h := range largest {
-		bytes := r.Of(&h)
-		size := fmt.Sprintf("%d MiB", bytes>>20)
-		if bytes < 1<<20 {
-			size = fmt.Sprintf("%d KiB", 1+bytes>>10) // rounded up, so never 0
-		}
+		size := roughSize(r.Of(&h))
 		if h.Deleted {
 			size += ", deleted"
 		} else if r == budget.OnDisk && s.budget.Plan().FillsDiskShare(h.Queue) {
@@ -143,6 +144,14 @@ func (s *Server) describeLargestQueues(r budget.Resource) string {
 		}
 		name, _ := caps.DisplayName(h.Name)
 		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, name, size))
+	}
+	listed := ""
+	if len(names) > 0 {
+		listed = ". Largest queues: " + strings.Join(names, ", ")
+	}
+	stored := s.budget.Stored()
+	if r == budget.OnDisk && !queuesFillDisk(stored, s.usedBesideJournal()) {
+		return ". All queues together store only " + roughSize(stored) + ", so look for other files on this disk" + listed
 	}
 	if len(names) == 0 {
 		return ""
@@ -158,5 +167,26 @@ func (s *Server) describeLargestQueues(r budget.Resource) string {
 	case r == budget.OnDisk:
 		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
 	}
-	return ". Largest queues: " + strings.Join(names, ", ") + ". " + advice
+	return listed + ". " + advice
+}
+
+// queuesFillDisk reports whether the stored bytes of the queues are so large a part of the used bytes that an operator
+// should consider deleting messages.
+func queuesFillDisk(stored, used int64) bool { return stored >= max(causeBytesMin, used/causeParts) }
+
+// usedBesideJournal returns the bytes of all files on the disk except the journal, or 0 if that is unknown.
+func (s *Server) usedBesideJournal() int64 {
+	if disk, ok := s.host.Disk.(node.SharedDisk); ok {
+		if used, known := disk.Used(); known {
+			return used - s.replicas.JournalStats().SizeBytes
+		}
+	}
+	return 0
+}
+
+func roughSize(bytes int64) string {
+	if bytes < 1<<20 {
+		return fmt.Sprintf("%d KiB", 1+bytes>>10) // rounded up, so never 0
+	}
+	return fmt.Sprintf("%d MiB", bytes>>20)
 }

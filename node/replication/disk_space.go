@@ -94,6 +94,8 @@ type Space struct {
 	Headroom int64
 	// Since is when State last changed.
 	Since time.Time
+	// lacksInodes is true if State is due to the inodes, and not to the bytes.
+	lacksInodes bool
 }
 
 // spaceMonitor measures the free space of a host, for all its groups.
@@ -266,6 +268,7 @@ func (s *spaceMonitor) classify(before Space, free, needed, recyclable int64,
 		if known && inodesAreScarcer {
 			space.State = inodeState
 			space.Headroom = 0
+			space.lacksInodes = true
 			text = fmt.Sprintf("%d inodes are free on the disk (df -i), and this host needs %d for new files, "+
 				"so delete files of other applications", freeInodes, neededInodes)
 		}
@@ -357,8 +360,8 @@ func (s *spaceMonitor) report(before SpaceState, space Space, text string) {
 	s.mu.Lock()
 	details := s.details
 	s.mu.Unlock()
-	// The details suggest which data to delete, which would not help if the data directory is gone.
-	if space.State != SpaceFine && details != nil && !s.groups.directoryDeleted.Load() {
+	// The details suggest which data to delete, which would not help if the data directory is gone, or inodes are short.
+	if space.State != SpaceFine && details != nil && !space.lacksInodes && !s.groups.directoryDeleted.Load() {
 		text += details()
 	}
 
