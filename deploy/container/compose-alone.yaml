@@ -1,12 +1,17 @@
-# One host with access keys and encryption, and one copy of its data. Save this file as compose.yaml:
+# One host with access keys and encryption, and one copy of its data. Save this file as compose.yaml. The first
+# command gives a new installation a name of its own:
 #
+#     grep -qs COMPOSE_PROJECT_NAME= .env || echo "COMPOSE_PROJECT_NAME=chasqui-$(date +%s)" >> .env
 #     docker compose up --wait
 #     docker compose exec chasqui chasqui key create --root
 #
 # No backup can be restored without the keyring, so keep a copy on another machine:
 #
 #     docker compose exec -T chasqui chasqui keyring export /data/keyring - --passphrase - < passphrase.txt > keyring-copy
-name: chasqui
+# The names of the volumes begin with this name, so two directories with the same name would share their data.
+name: >-
+  ${COMPOSE_PROJECT_NAME:?set it in the file .env. To keep the volumes of an earlier version of this Compose file,
+  write COMPOSE_PROJECT_NAME=chasqui. For a new installation, see the top of this Compose file}
 services:
   chasqui:
     image: chasqui

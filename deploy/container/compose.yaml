@@ -1,5 +1,7 @@
-# A cluster of three hosts on one machine. Write a token into the file .env first, in the same directory:
+# A cluster of three hosts on one machine. A new installation needs a name of its own and a token in the file .env, in
+# the same directory:
 #
+#     grep -qs COMPOSE_PROJECT_NAME= .env || echo "COMPOSE_PROJECT_NAME=chasqui-$(date +%s)" >> .env
 #     echo "CHASQUI_JOIN=$(docker run --rm chasqui host invite --found)" >> .env
 #     docker compose up --wait
 #     docker compose exec a chasqui key create --root
@@ -7,7 +9,10 @@
 # No backup can be restored without the keyring, so keep a copy on another machine:
 #
 #     docker compose exec -T a chasqui keyring export /data/keyring - --passphrase - < passphrase.txt > keyring-copy
-name: chasqui
+# The names of the volumes begin with this name, so two directories with the same name would share their data.
+name: >-
+  ${COMPOSE_PROJECT_NAME:?set it in the file .env. To keep the volumes of an earlier version of this Compose file,
+  write COMPOSE_PROJECT_NAME=chasqui. For a new installation, see the top of this Compose file}
 x-host: &host
   image: chasqui
   # A host needs 256 MiB, regardless of its backlog. If you set mem_limit, the host adapts its own limits.

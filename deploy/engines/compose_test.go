@@ -56,6 +56,8 @@ func TestDockerComposeRunsOneHost(t *testing.T) {
 	c := u.startCompose(earlier, "chasqui")
 
 	u.write("compose.yaml", u.rename(composeFile(t, "compose-alone.yaml")))
+	_, err := u.try("env -u COMPOSE_PROJECT_NAME docker compose --env-file /dev/null config")
+	require.ErrorContains(t, err, "write COMPOSE_PROJECT_NAME=chasqui")
 	u.write(".env", frequentBackups)
 	c.sendDuring("a new Compose file", restartFailuresMax, func() { u.run("docker compose up --wait --timeout 30") })
 	u.loseAndRestore(c, "chasqui", "data")

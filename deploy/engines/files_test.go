@@ -32,12 +32,10 @@ func TestComposeFilesMountTheVolumesOfEarlierReleases(t *testing.T) {
 		"compose.yaml":       {"a": "a", "b": "b", "c": "c"},
 	} {
 		var file struct {
-			Name     string
 			Services map[string]struct{ Volumes []any }
 			Volumes  map[string]any
 		}
 		require.NoError(t, yaml.Unmarshal([]byte(composeFile(t, name)), &file))
-		require.Equal(t, "chasqui", file.Name, "the names of volumes begin with the name of the project")
 		mounted := map[string]string{}
 		for service, settings := range file.Services {
 			for _, volume := range settings.Volumes {
@@ -49,6 +47,22 @@ func TestComposeFilesMountTheVolumesOfEarlierReleases(t *testing.T) {
 			}
 		}
 		require.Equal(t, want, mounted, name)
+	}
+}
+
+// With a fixed name, "down -v" in a trial directory deletes the volumes of production. With the default, which is the
+// name of the directory, the users of earlier releases would get an empty server.
+func TestProductionComposeFilesRequireTheNameOfTheProject(t *testing.T) {
+	for _, name := range []string{"compose-alone.yaml", "compose.yaml"} {
+		var file struct{ Name string }
+		require.NoError(t, yaml.Unmarshal([]byte(composeFile(t, name)), &file))
+		require.Regexp(t, `^\$\{COMPOSE_PROJECT_NAME:\?.*COMPOSE_PROJECT_NAME=chasqui\..*\}$`, file.Name, name)
+
+		u := &user{t: t, dir: t.TempDir(), adapt: func(command string) string { return command }}
+		naming := commandsAfter(t, composeFile(t, name), "#")[0]
+		require.Regexp(t, `^COMPOSE_PROJECT_NAME=chasqui-\d+\n$`, u.run(naming, "cat .env"))
+		u.write(".env", "COMPOSE_PROJECT_NAME=chasqui\n")
+		require.Equal(t, "COMPOSE_PROJECT_NAME=chasqui\n", u.run(naming, "cat .env"), "an installation keeps its name")
 	}
 }
 
