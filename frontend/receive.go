@@ -90,6 +90,10 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 		consumer.Receive(len(found), wasIdle, receivedAt) // only counts
 	}
 	s.largeResponses.markIfLarge(record.ID, found, receivedAt)
+	record, err = s.numberingOfReceived(ctx, record, found)
+	if err != nil {
+		return nil, err
+	}
 	messages, err := s.deliver(record, req, result.decrypter, result.partition, found)
 	if err != nil {
 		return nil, err
@@ -307,7 +311,7 @@ func (s *Server) systemAttributes(record *catalog.Queue, names []string, m *queu
 	add("MessageDeduplicationId", deduplicationIDIn(record, m))
 	if record.FIFO {
 		// A message that was read from a log queue keeps the number that the log gave it, in m.Sequence.
-		add("SequenceNumber", protocol.SequenceText(cmp.Or(m.LogSeq, m.Seq)))
+		add("SequenceNumber", protocol.SequenceText(record.SequenceNumber(cmp.Or(m.LogSeq, m.Seq))))
 	}
 	system, err := protocol.DecodeAttributes(m.SystemAttributes)
 	if err != nil {

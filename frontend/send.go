@@ -74,6 +74,10 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 
 	s.countSent(c, record, 1)
 	s.watchDuplicates(record, &sent[0])
+	record, err = s.numberingOfSent(ctx, record, sent)
+	if err != nil {
+		return nil, err
+	}
 	return &protocol.SendMessageResponse{Sent: newSendResult(record, &req.Message, digest, &sent[0])}, nil
 }
 
@@ -138,6 +142,10 @@ func (s *Server) storeBatch(ctx context.Context, state *requestState, record *ca
 		func(sends []queue.Send) ([]queue.Sent, error) {
 			return s.partitionsFor(state, record).Send(ctx, record, sends)
 		})
+	if err != nil {
+		return nil, err
+	}
+	record, err = s.numberingOfSent(ctx, record, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -317,7 +325,8 @@ func newSendResult(record *catalog.Queue, m *protocol.OutgoingMessage, digest pr
 		SystemAttributesDigest: protocol.AttributesDigest(m.SystemAttributes),
 	}
 	if record.FIFO {
-		result.SequenceNumber = protocol.Some(sent.Seq)
+		result.SequenceNumber = protocol.Some(record.SequenceNumber(sent.Seq))
+		result.PartitionSeq = sent.Seq
 	}
 	return result
 }

@@ -54,7 +54,7 @@ func (c *Client) ImportQueue(ctx context.Context, saved *catalog.Queue) (*catalo
 		Patch: catalog.Patch{Given: a.NamesForCreation(), Values: a}, ReceiptKey: saved.ReceiptKey,
 		Imported: catalog.ImportedFields{CreatedMs: saved.CreatedMs, ModifiedMs: saved.ModifiedMs,
 			DedupPerGroup: saved.DedupPerGroup, SuspendedURLs: saved.SuspendedURLs, Grown: saved.Grown,
-			ImportDurationMs: saved.ImportDurationMs},
+			ImportDurationMs: saved.ImportDurationMs, LastSequenceBase: saved.LastSequenceBase()},
 	})
 }
 

@@ -95,6 +95,8 @@ type SentMessage struct {
 	SystemAttributesDigest Optional[Digest]
 	// SequenceNumber is set only on FIFO queues.
 	SequenceNumber Optional[uint64]
+	// PartitionSeq is the partition's own number, which differs in a restored queue. It is not sent to the client.
+	PartitionSeq uint64
 }
 
 // write writes all members except ID, which only the response of a batch has.

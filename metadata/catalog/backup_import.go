@@ -35,11 +35,13 @@ type ImportedFields struct {
 	// ImportDurationMs is the initial Queue.ImportDurationMs, by which the retention of messages is extended
 	// (feature.RetentionExtensions).
 	ImportDurationMs int64
+	// LastSequenceBase is Queue.LastSequenceBase of the record in the backup (feature.SequenceBases).
+	LastSequenceBase uint64
 }
 
 // Fields implements msgpack.Record.
 func (b *ImportedFields) Fields(f *msgpack.Fields) {
-	optional := f.Begin(4, len(b.Grown) > 0, b.ImportDurationMs != 0)
+	optional := f.Begin(4, len(b.Grown) > 0, b.ImportDurationMs != 0, b.LastSequenceBase != 0)
 	f.Int64(&b.CreatedMs)
 	f.Int64(&b.ModifiedMs)
 	f.Bool(&b.DedupPerGroup)
@@ -51,6 +53,9 @@ func (b *ImportedFields) Fields(f *msgpack.Fields) {
 	}
 	if optional > 1 {
 		f.Int64(&b.ImportDurationMs)
+	}
+	if optional > 2 {
+		f.Uint64(&b.LastSequenceBase)
 	}
 }
 

@@ -50,6 +50,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 
 	next := *q
 	next.Version = c.nextVersion()
+	next.SequenceBases = q.sequenceBasesAfterSplit(c.nowMs)
 	next.Slots = append(slices.Clone(q.Slots), slot)
 	next.Grown = append(slices.Clone(q.Grown), wanted.Partition) // records the parent of each added partition
 	c.addLoad([]uint16{slot}, 1)                                 // counts the new partition in its slot

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -76,6 +77,9 @@ type Queue struct {
 	// SuspendedURLs holds the PushUrl and SourceUrl of an imported queue. They are inactive until they are set again, so
 	// that a restored copy does not contact external servers by itself; see backup_import.go.
 	SuspendedURLs ExternalURLs
+	// SequenceBases is set only for an imported FIFO queue, and for the consumer groups of such a log. It has one element
+	// more than Grown; see queue_sequence.go.
+	SequenceBases []uint64
 }
 
 // IsLog reports whether the queue is a log.
@@ -91,11 +95,13 @@ func (q *Queue) HasLeader() bool { return !q.Attributes.leaderless() }
 func (q *Queue) Fields(f *msgpack.Fields) {
 	hasPlacement := q.PlacementVersion != 0 || q.AsOf != 0 || len(q.Grown) > 0
 	imported := q.ImportedMs != 0 || q.Restoring || q.SuspendedURLs != ExternalURLs{}
+	withBases := len(q.SequenceBases) > 0 && f.ReaderKnows(feature.SequenceBases)
 	optional := f.Begin(13,
 		true,                                     // RestoreMs
 		q.LogID != 0,                             // LogID
 		hasPlacement, hasPlacement, hasPlacement, // PlacementVersion, AsOf, Grown
-		imported, imported, imported, imported) // ImportedMs, Restoring, ImportDurationMs, SuspendedURLs
+		imported, imported, imported, imported, // ImportedMs, Restoring, ImportDurationMs, SuspendedURLs
+		withBases)
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
 	f.String(&q.Name, NameBytesMax)
@@ -127,6 +133,9 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 		f.Bool(&q.Restoring)
 		f.Int64(&q.ImportDurationMs)
 		f.Record(&q.SuspendedURLs)
+	}
+	if optional > 9 {
+		msgpack.List(f, &q.SequenceBases, PartitionsMax, (*msgpack.Fields).Uint64)
 	}
 }
 

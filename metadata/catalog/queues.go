@@ -59,12 +59,16 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	}
 	if command.Kind == KindImportQueue {
 		command.Imported.applyTo(q)
+		if q.FIFO && c.Level >= feature.SequenceBases {
+			q.SequenceBases = importedSequenceBases(&command.Imported, c.nowMs)
+		}
 	}
 	switch {
 	case log != nil: // a consumer group is stored in the slots of its log
 		q.Slots = log.Slots
 		q.LogID = log.ID
 		q.PlacementVersion = log.PlacementVersion
+		q.SequenceBases = log.SequenceBases // its messages keep the numbers that the log gave them
 	case attributes.Retention == RetainLog:
 		q.LogID = q.ID
 		q.Slots = c.placePartitions(q)

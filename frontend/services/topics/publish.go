@@ -264,7 +264,7 @@ func (s *Service) appendToLog(ctx context.Context, c *Caller, t *topic, messages
 	s.nameSlowest(ctx, c, t, errs)
 	for i := range sent {
 		messages[i].id = protocol.MessageID(sent[i].MessageID).String()
-		messages[i].sequence = protocol.SequenceText(sent[i].Seq)
+		messages[i].sequence = protocol.SequenceText(t.record.SequenceNumber(sent[i].Seq))
 	}
 	return errs
 }

@@ -156,7 +156,7 @@ func (x *examinee) send(request protocol.Request, messages []protocol.OutgoingMe
 			Body: m.Body, BodyIdentity: string(a.BodyDigest[:]), Sending: plan[at],
 		}
 		if a.SequenceNumber.Set {
-			sent[i].Number = x.number(partitions.GroupPartition(x.record, m.GroupID.Value), a.SequenceNumber.Value)
+			sent[i].Number = x.number(partitions.GroupPartition(x.record, m.GroupID.Value), a.PartitionSeq)
 		}
 	}
 	x.c.DropResponse(x.exam.Sent(x.call(), sent))
