@@ -26,6 +26,9 @@ type ClusterFlags struct {
 	// ForAdoption is set by the adoption of a directory of dev. Other commands are rejected meanwhile: their changes would
 	// be lost, and a health check would succeed too early.
 	ForAdoption bool `kong:"-"`
+
+	// mustServe is the endpoint that the user has selected, if the cluster is only a default and may be another one.
+	mustServe string
 }
 
 // defaultData is where "chasqui dev" and "chasqui up" keep their data if they are not told otherwise.
@@ -51,7 +54,25 @@ func (f *ClusterFlags) AfterApply(ctx *kong.Context, g *Global) error {
 	if f.HostKey == "" && f.Pins == "" && !f.PlainCluster { // a variable with a token or a certificate names no key
 		f.KeyFlags = context.KeyFlags
 	}
+	endpoint := cmp.Or(endpointFlag(ctx), context.Endpoint)
+	namesCluster := context.Data != "" || len(context.Metadata) > 0
+	if !namesCluster || !LeadsTo(endpoint, context.Endpoints()...) {
+		f.mustServe = endpoint
+	}
 	return nil
+}
+
+// endpointFlag returns the value of --endpoint, or "". As for the other flags, -c wins over variables.
+func endpointFlag(ctx *kong.Context) string {
+	if OnCommandLine(ctx, "context") && !OnCommandLine(ctx, "endpoint") {
+		return ""
+	}
+	for _, flag := range ctx.Flags() {
+		if flag.Name == "endpoint" {
+			return flag.Target.String()
+		}
+	}
+	return ""
 }
 
 // OnCommandLine reports whether a flag was given on the command line, and not by a variable or a file.
@@ -127,6 +148,11 @@ func (f *ClusterFlags) Connect(g *Global, name string) (*Cluster, error) {
 
 func (f *ClusterFlags) connect(g *Global, c *Cluster) error {
 	file, disk, err := f.local(g)
+	isFound := err == nil || len(f.Metadata) > 0
+	if f.mustServe != "" && isFound && (len(f.Metadata) > 0 || !LeadsTo(f.mustServe, f.serviceOf(file).Endpoints()...)) {
+		return Misused("this command uses the metadata hosts, and does not know those of %s: name its cluster with "+
+			"--data or --metadata, or select a context that has them with -c", f.mustServe)
+	}
 	if c.metadata = Texts(f.Metadata); len(c.metadata) == 0 {
 		if err != nil {
 			return err

@@ -16,14 +16,23 @@ func (f *ClusterFlags) Service(g *Global) (*Context, error) {
 	if err != nil {
 		return nil, err
 	}
+	service := f.serviceOf(file)
+	if service.Endpoint == "" {
+		return nil, errors.New(f.Data + " does not record the endpoint of its cluster: pass --endpoint")
+	}
+	return service, nil
+}
+
+// serviceOf returns how clients on this machine reach the cluster of a file. It has no endpoint if the file has none.
+func (f *ClusterFlags) serviceOf(file *localcluster.File) *Context {
 	clients, encrypted := file.Listen, len(file.Of(localcluster.TLS)) > 0
 	if frontends := file.Of(localcluster.Frontend); len(frontends) > 0 && len(file.Of(localcluster.Balancer)) == 0 {
 		clients = frontends[0].Address // that of "chasqui dev", which may have chosen the port itself
 	}
 	if clients == "" {
-		return nil, errors.New(f.Data + " does not record the endpoint of its cluster: pass --endpoint")
+		return &Context{}
 	}
-	return &Context{Endpoint: Endpoint(clients, encrypted), Shortcut: file.LocalListen, Data: f.Data}, nil
+	return &Context{Endpoint: Endpoint(clients, encrypted), Shortcut: file.LocalListen, Data: f.Data}
 }
 
 // Endpoint returns the URL by which clients on this machine reach a server that listens on an address, with or without

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,6 +35,9 @@ type Connection struct {
 	*sqs.Client
 	Topics   *sns.Client
 	endpoint string
+	aliases  []string // other URLs of the endpoint
+	// urlBase is what precedes the account in the URLs that the service returns, or nil if none has been seen.
+	urlBase atomic.Pointer[string]
 }
 
 // Connect returns a client for requests that may wait for messages.
@@ -46,6 +50,7 @@ func (s *Service) Connect(wait time.Duration) *Connection {
 	keys := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return credentials, nil })
 	return &Connection{
 		endpoint: s.Endpoint,
+		aliases:  s.aliases,
 		Client: sqs.New(sqs.Options{
 			BaseEndpoint: &s.Endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
 		}),

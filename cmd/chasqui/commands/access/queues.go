@@ -17,15 +17,19 @@ import (
 	"chasqui/frontend/protocol"
 )
 
-// QueueURL returns the URL of a queue given by its name, or by its URL.
+// QueueURL returns the URL of a queue given by its name, or by its URL. It rejects a URL of another service.
 func (c *Connection) QueueURL(ctx context.Context, name string) (*string, error) {
 	if strings.Contains(name, "://") {
+		if err := c.checkURL(ctx, name); err != nil {
+			return nil, err
+		}
 		return &name, nil
 	}
 	found, err := c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: &name})
 	if err != nil {
 		return nil, c.Explain(name, err)
 	}
+	c.noteURL(aws.ToString(found.QueueUrl))
 	return found.QueueUrl, nil
 }
 

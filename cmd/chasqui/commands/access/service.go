@@ -33,6 +33,7 @@ type Service struct {
 
 	Transport *http.Transport          `kong:"-"` // nil before trust
 	use       func(*cli.Context) error // replaces the context, after AfterApply
+	aliases   []string                 // the URLs that the context has for the endpoint
 }
 
 const (
@@ -114,6 +115,9 @@ func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 	}
 	s.Region, s.AccessKey, s.SecretKey = cmp.Or(s.Region, DefaultRegion), cmp.Or(s.AccessKey, AnyKey),
 		cmp.Or(s.SecretKey, AnyKey)
+	if cli.LeadsTo(s.Endpoint, context.Endpoints()...) {
+		s.aliases = context.Endpoints()
+	}
 	if s.Endpoint != context.Endpoint {
 		return s.Trust(g, s.CA)
 	}

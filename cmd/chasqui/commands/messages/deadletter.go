@@ -244,6 +244,9 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 		return err
 	}
 	if c.toSubscription() {
+		if err := connection.CheckARNs(ctx, c.To); err != nil {
+			return err
+		}
 		input.DestinationArn = &c.To
 	} else if c.To != "" {
 		if input.DestinationArn, err = connection.QueueARN(ctx, c.To); err != nil {

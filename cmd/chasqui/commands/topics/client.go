@@ -46,7 +46,7 @@ func All(ctx context.Context, c *access.Connection) (arns []string, err error) {
 // an account's topics differ only in the name, so the first page is enough.
 func topicMeant(ctx context.Context, c *access.Connection, name string) (string, error) {
 	if strings.HasPrefix(name, "arn:") {
-		return name, nil
+		return name, c.CheckARNs(ctx, name)
 	}
 	arns, next, err := topicPage(ctx, c, nil)
 	if err != nil {

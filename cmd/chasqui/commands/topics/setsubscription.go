@@ -54,6 +54,9 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
+	if err := connection.CheckARNs(ctx, c.DeadLetter); err != nil {
+		return err
+	}
 	deadLetter, err := provideDeadLetters(ctx, connection, topic, c.DeadLetter)
 	if err != nil {
 		return err

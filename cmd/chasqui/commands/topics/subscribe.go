@@ -73,6 +73,9 @@ func (c *subscribeCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
+	if err := connection.CheckARNs(ctx, c.Subscriber, c.DeadLetter); err != nil {
+		return err
+	}
 	one, err := SubscribeAs(ctx, connection, topic, &queuefile.Subscription{
 		Subscriber: c.Subscriber, Raw: c.Raw, Filter: filter, OfBody: c.FilterBody != "", DeadLetter: c.DeadLetter,
 	})

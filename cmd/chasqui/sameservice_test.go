@@ -1,0 +1,92 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
+)
+
+// rejects runs a command that must fail with an exit code, and returns its error.
+func (d *drill) rejects(code int, command string) string {
+	d.Helper()
+	err := d.execute(d.Context(), command, io.Discard, io.Discard)
+	require.Error(d, err, command)
+	require.Equal(d, code, cli.ExitCode(err, cli.ExitFailed), "%s: %v", command, err)
+	return err.Error()
+}
+
+// startQuietDev starts a server that has the queue orders, and no client.
+func (d *drill) startQuietDev(flags string) {
+	d.start("dev", "dev --data dev --slots 1 "+flags)
+	d.awaitCommand("queue create orders")
+}
+
+func TestCommandsRejectAQueueOfAnotherService(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.startQuietDev("")
+		d.run("queue create dead")
+		d.run("msg send orders one")
+		d.run("topic create news")
+		d.run("topic subscribe news dead")
+		d.run("context add old http://127.0.0.3:9324")
+		const copied = "http://127.0.0.2:9324/" + account + "/orders"
+		for _, command := range []string{
+			"queue purge --yes", "queue delete", "queue show", "queue set --tag a=b", "queue pause", "queue resume",
+			"queue webhook", "queue create new --dlq", "queue set dead --dlq", "log seek --to earliest",
+			"msg send --lines", "msg receive", "msg peek", "msg tail", "msg move dead", "dlq show", "dlq redrive",
+			"dlq redrive dead --to", "dlq redrive dead -n 1 --to", "schedule ls --queue", "schedule rm a --queue",
+			"schedule create a b --cron '* * * * *' --queue", "topic subscribe news dead --dead-letter",
+			"topic set-subscription news dead --dead-letter",
+		} {
+			require.Contains(d, d.rejects(cli.ExitMisused, command+" "+copied), "is not a queue of "+drillEndpoint, command)
+		}
+		for _, command := range []string{"msg move " + copied + " dead", "msg delete " + copied + " handle",
+			"msg cancel " + copied + " 0b2f5c1e-6f0c-4f0e-9a53-0d1c7c1f6a11", "move end " + copied,
+			"move back --to old " + copied, "queue delete " + copied + "-missing"} {
+			require.Contains(d, d.said(command), "is not a queue of "+drillEndpoint, command)
+		}
+
+		const elsewhere = ":eu-west-1:" + account
+		for _, command := range []string{
+			"topic delete arn:aws:sns" + elsewhere + ":news", "topic publish arn:aws:sns" + elsewhere + ":news a",
+			"topic subscribe news arn:aws:sqs" + elsewhere + ":orders",
+			"topic subscribe news dead --dead-letter arn:aws:sqs" + elsewhere + ":orders",
+			"topic set-subscription news dead --dead-letter arn:aws:sqs" + elsewhere + ":orders",
+			"dlq redrive orders --to arn:aws:sns" + elsewhere + ":news:1",
+		} {
+			require.Contains(d, d.rejects(cli.ExitMisused, command), "is not in us-east-1", command)
+		}
+		d.run("topic show arn:aws:sns:us-east-1:" + account + ":news --region eu-west-1")
+
+		// The context knows the metadata hosts of the first server only, and ./data is the default without it.
+		for _, command := range []string{"queue delete orders --admin --final", "queue restore orders", "queue grow orders",
+			"queue ls --deleted", "msg remove orders 0b2f5c1e-6f0c-4f0e-9a53-0d1c7c1f6a11"} {
+			require.Contains(d, d.rejects(cli.ExitMisused, command+" --endpoint http://127.0.0.2:9324"), "--data", command)
+		}
+		require.NoError(d, os.Symlink("dev", "data"))
+		d.rejects(cli.ExitMisused, "queue delete orders --admin -c old")
+		d.run("context add same http://localhost:9324")
+		d.run("queue ls --deleted -c same")
+		d.run("queue ls --deleted --endpoint http://localhost:9324")
+
+		require.Regexp(d, `(?m)^dead +0 +0 +0.*\norders +1 +0 +0[^\n]*$`, d.run("queue ls --counts"))
+	})
+}
+
+func TestCommandsAcceptTheURLsThatTheServiceReturns(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.Setenv("CHASQUI_ENDPOINT", drillEndpoint)
+		d.startQuietDev("--public-url http://sqs.example.org")
+		for _, base := range []string{drillEndpoint, "http://localhost:9324", "http://sqs.example.org:80"} {
+			d.run("msg send " + base + "/" + account + "/orders one")
+			d.rejects(cli.ExitNotFound, "queue show "+base+"/"+account+"/missing")
+		}
+		d.rejects(cli.ExitMisused, "queue show http://sqs.example.org:81/"+account+"/orders")
+	})
+}
