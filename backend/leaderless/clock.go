@@ -3,6 +3,7 @@ package leaderless
 import (
 	"time"
 
+	"chasqui/backend/queue"
 	"chasqui/node"
 )
 
@@ -69,6 +70,26 @@ func (m *Member) timeUnknown(now time.Time) bool {
 	m.readWall(now)
 	return !m.leaptAt.IsZero() && now.Sub(m.leaptAt) < silentAfter &&
 		m.roster.ownClock(now)-m.ms(now) > lateMax.Milliseconds()
+}
+
+// postponesExpiry reports whether the messages of a queue must not expire yet, because this host is the only one and
+// its clock may be ahead. That is so for an hour after the host has started or its clock has leapt, if the queue still
+// has a message from before.
+func (m *Member) postponesExpiry(q *contents, now time.Time) bool {
+	since := m.roster.startedAt
+	if m.leaptAt.After(since) {
+		since = m.leaptAt
+	}
+	if len(m.roster.members) != 1 || now.Sub(since).Milliseconds() >= queue.GapGraceMs {
+		return false
+	}
+	q.advance(m.ms(now)) // the jump may have ended delays and visibility timeouts
+	for _, visible := range q.visible {
+		if oldest, ok := visible.Min(); ok && oldest.ms < m.ms(since) {
+			return true
+		}
+	}
+	return false
 }
 
 // steadyClock shows the time of the wall clock when it was made, and goes on by the monotonic clock. If an operator

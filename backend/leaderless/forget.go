@@ -61,7 +61,7 @@ func (m *Member) expire(now time.Time) {
 		return
 	}
 	for id, q := range m.machine.queues {
-		if q.expire(clock, m.ms(now)) {
+		if !m.postponesExpiry(q, now) && q.expire(clock, m.ms(now)) {
 			delete(m.machine.queues, id)
 		}
 	}

@@ -132,6 +132,7 @@ func (c *Capture) Read(id PartitionID, from CaptureCursor, readRecords RecordRea
 	scratch := newPartition(id, p.settings, c.snapshot.nowMs, &bufferTracker{})
 	scratch.lastSeq = p.lastSeq
 	scratch.bodySegments = p.bodySegments
+	scratch.gap = p.gap
 	scratch.level = c.snapshot.level
 	if from.Spilled {
 		return part, p.readSpilled(scratch, part, from.At, readRecords)

@@ -176,10 +176,15 @@ func everyEvicted() []Command {
 	}
 }
 
+// everyGap has what level 13 added.
+func everyGap() []Command {
+	return []Command{{Kind: KindOpenGap, Gap: &Gap{LengthMs: 300}}, {Kind: KindShortenGap, Gap: &Gap{}}}
+}
+
 // allCommands has what all levels have.
 func allCommands() []Command {
 	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everySpill(), everyLogged(), everyMigrated(),
-		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted())
+		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted(), everyGap())
 }
 
 func everyResult() []Result {

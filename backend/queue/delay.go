@@ -92,7 +92,7 @@ func (l *lookAhead) countDeferred() {
 			l.total++
 			l.bytes += size
 		}
-		if key.visibleAtMs+l.p.settings.RetentionMs <= l.nowMs { // it is released, and then also expires by l.nowMs
+		if key.visibleAtMs <= l.p.horizonAt(l.nowMs) { // it is released, and then also expires by l.nowMs
 			l.total--
 			l.bytes -= size
 			l.undelivered++

@@ -77,6 +77,7 @@
 //	delivery.go      the delivery guarantees
 //	filter.go        skipping messages that a receiver cannot decrypt
 //	expiry.go        retention
+//	expiry_gap.go    retention after a jump of the time
 //	configure.go     creating, changing and purging a partition
 //	drop.go          deleting and restoring a partition
 //	reads.go         read-only queries, for example for long polls

@@ -12,7 +12,12 @@ import (
 
 // expired reports whether m's retention is over at nowMs.
 func (p *partition) expired(m *message, nowMs int64) bool {
-	return p.retentionStartMs(m)+p.settings.RetentionMs <= nowMs
+	return p.retentionStartMs(m) <= p.horizonAt(nowMs)
+}
+
+// horizonAt returns the latest start of a retention that is over at nowMs.
+func (p *partition) horizonAt(nowMs int64) int64 {
+	return p.gap.horizonMs(p.settings.RetentionMs, nowMs)
 }
 
 // retentionStartMs returns the time from which m's retention counts. Usually that is its arrival in this partition.

@@ -189,11 +189,11 @@ func (l *messageLog) end() int64 { return l.closedEnd + int64(l.segments.active.
 
 // appendToLog appends a message to the log that p owns.
 func (p *partition) appendToLog(m *message) {
-	p.closedSegments = append(p.closedSegments, p.log.append(m, &p.settings.Log)...)
+	p.closedSegments = append(p.closedSegments, p.log.append(m, &p.settings.Log, p.gap)...)
 }
 
 // append adds a message. If it has to close the active segment first, it returns that segment for the slot to store.
-func (l *messageLog) append(m *message, s *LogSettings) (closed []Segment) {
+func (l *messageLog) append(m *message, s *LogSettings, gap timeGap) (closed []Segment) {
 	active := &l.segments.active
 	spansTooLong := active.messages > 0 && active.oldestMs+s.RetentionMs/segmentSpanDivisor < m.sentMs
 	if !active.hasSpaceFor(m, SegmentMessagesMax) || spansTooLong {
@@ -202,7 +202,7 @@ func (l *messageLog) append(m *message, s *LogSettings) (closed []Segment) {
 	l.segments.subtractFromTotals(active)
 	active.add(m, m.sentMs)
 	l.segments.addToTotals(active)
-	l.expire(s, m.sentMs)
+	l.expire(s, gap, m.sentMs)
 	return closed
 }
 
@@ -229,10 +229,10 @@ func (l *messageLog) add(seg segment) Segment {
 
 // expire removes the oldest segments. A segment is removed if all its messages are older than RetentionMs, or if the
 // log has at least RetentionBytes without it.
-func (l *messageLog) expire(s *LogSettings, nowMs int64) {
+func (l *messageLog) expire(s *LogSettings, gap timeGap, nowMs int64) {
 	for l.segments.messages > 0 {
 		first := l.segments.first()
-		tooOld := first.newestMs+s.RetentionMs <= nowMs
+		tooOld := first.newestMs <= gap.horizonMs(s.RetentionMs, nowMs)
 		enoughWithoutIt := s.RetentionBytes != 0 && l.segments.bytes-first.bytes >= s.RetentionBytes
 		if !tooOld && !enoughWithoutIt {
 			return

@@ -58,7 +58,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		return true
 	})
 	// Dead letters expire out of order, by the time of their original send.
-	p.deadLettersByAge.AscendLessThan(ageKey{originalSentMs: nowMs - p.settings.RetentionMs + 1}, func(key ageKey) bool {
+	p.deadLettersByAge.AscendLessThan(ageKey{originalSentMs: p.horizonAt(nowMs) + 1}, func(key ageKey) bool {
 		if key.seq >= l.firstUnexpiredSeq { // the others were subtracted above
 			m := p.mustGet(key.seq)
 			l.subtractExpired(&m)
@@ -194,7 +194,7 @@ func (l *lookAhead) unlocksGroup(key timeKey) bool {
 	// empty (g is nil), or if all its messages expire.
 	becomesFirst := key.deferred() && (g == nil || g.seqs[len(g.seqs)-1] < l.firstUnexpiredSeq)
 	if becomesFirst {
-		expired := key.visibleAtMs+l.p.settings.RetentionMs <= l.nowMs // its retention begins when it is due
+		expired := key.visibleAtMs <= l.p.horizonAt(l.nowMs) // its retention begins when it is due
 		return !expired
 	}
 	return l.groupUnlocked(g)

@@ -66,7 +66,7 @@ func (s *State) NextEvent(id PartitionID, nowMs int64) (int64, bool) {
 			if p.expired(&oldest, nowMs) {
 				return true
 			}
-			nextMs = min(nextMs, oldest.sentMs+p.settings.RetentionMs)
+			nextMs = min(nextMs, p.gap.expiryMs(p.settings.RetentionMs, oldest.sentMs))
 			return false
 		})
 	}
@@ -80,7 +80,7 @@ func (s *State) NextExpiry(id PartitionID) (int64, bool) {
 	if p == nil {
 		return 0, false
 	}
-	nextMs := p.nextExpiryMs()
+	nextMs := p.nextExpiryMs(p.gap)
 	if p.softDeleted() {
 		nextMs = min(nextMs, p.dropAtMs)
 	}

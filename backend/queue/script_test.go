@@ -161,6 +161,14 @@ func (s *script) line(fields []string) []string {
 		return []string{"never"}
 	case "expire":
 		return s.apply(Command{Kind: KindExpire})
+	case "level":
+		s.kept.SetLevel(int(s.number(plain[0])))
+		s.restored.SetLevel(s.kept.Level)
+		return nil
+	case "open-gap":
+		return s.apply(Command{Kind: KindOpenGap, Gap: &Gap{LengthMs: duration("length", 0)}})
+	case "shorten-gap":
+		return s.apply(Command{Kind: KindShortenGap, Gap: &Gap{LengthMs: duration("length", 0)}})
 	case "fold":
 		return s.apply(Command{Kind: KindSpill,
 			Spill: &Spill{MaxMessages: int(s.number(plain[0])), DueMs: duration("due", 0)}})
@@ -322,7 +330,9 @@ func (s *script) apply(c Command) []string {
 	other := s.restored.Apply(s.nowMs, [][]byte{operation})[0].(*Result)
 	require.Equal(s.t, result.Encode(), other.Encode(), "the restored machine answers differently")
 	checkIndexes(s.t, s.kept)
-	s.restored = restore(s.t, snapshotOf(s.t, s.restored))
+	snapshot := snapshotOf(s.t, s.restored)
+	require.NoError(s.t, s.restored.Restore(bytes.NewReader(snapshot)))
+	s.restored.SetLevel(s.kept.Level)
 	require.Equal(s.t, snapshotOf(s.t, s.kept), snapshotOf(s.t, s.restored))
 	return describe(result)
 }

@@ -57,8 +57,10 @@ import (
 //	  expired   messages that expired unread, time of the latest; from level 8 on
 //	  outcomes  [moved in, moved out, dead, taken, abandoned, purged]; from level 11 on
 //	  rate      clock of the rate limiter in microseconds
+//	  gap       end ms, length ms
 //	  reader    offset in the log, skip before ms, missed, version of the latest seek; only if the partition reads a log
 //	move pause  backup, until ms | all
+//	slot gap    end ms, length ms
 //	skipped     how many numbers a new partition skips
 //	floor       version of the catalog | shard of the catalog
 //	migrant     queue, partition, migration, state, since ms; its partitions, if any, are among those above
@@ -110,6 +112,8 @@ const (
 	recordHorizon
 	recordOutcomes
 	recordPastSettings
+	recordGap
+	recordSlotGap
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
@@ -127,6 +131,7 @@ type Snapshot struct {
 	versionFloors  versionFloors
 	movePause      movePause
 	skippedNumbers uint64
+	gap            timeGap
 }
 
 // capturedSession is what a snapshot has of a session.
@@ -156,6 +161,7 @@ func (s *State) Snapshot() (*Snapshot, error) {
 		versionFloors:  s.versionFloors,
 		movePause:      s.movePause,
 		skippedNumbers: s.skippedNumbers,
+		gap:            s.gap,
 	}
 	for id, session := range s.sessions {
 		if !session.expired(s.nowMs) {
@@ -236,6 +242,7 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 		s.partitions[i].write(out, s.segmentsOnDisk)
 	}
 	s.movePause.write(out)
+	s.gap.write(out, recordSlotGap)
 	if s.skippedNumbers > 0 {
 		out.encode(recordSkipped, 1, func(w *msgpack.Writer) { w.Uint64(s.skippedNumbers) })
 	}
@@ -329,6 +336,7 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 	}
 	p.expiryStats.write(out)
 	p.outcomes.write(out)
+	p.gap.write(out, recordGap)
 	if p.rateClockUs > 0 {
 		out.encode(recordRateClock, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
 	}

@@ -221,6 +221,16 @@ func (rs *restorer) readRecord(data []byte) error {
 			break
 		}
 		rs.inDelayedSegments = true
+	case recordGap:
+		expect(2)
+		if rs.partition == nil {
+			r.Fail("a gap without a partition")
+			break
+		}
+		rs.partition.gap = readGap(&r)
+	case recordSlotGap:
+		expect(2)
+		rs.state.gap = readGap(&r)
 	case recordSkipped:
 		expect(1)
 		rs.state.skippedNumbers = r.Uint64()

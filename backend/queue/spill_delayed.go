@@ -68,7 +68,7 @@ func (p *partition) spillDelayed(c *Spill) *Result {
 		// From now on the list has messages that can expire. So it needs a horizon: the send time up to which they have
 		// expired.
 		l.hasShortDelays = true
-		l.horizonMs = p.clockMs - p.settings.RetentionMs
+		l.horizonMs = p.horizonAt(p.clockMs)
 	}
 	p.closedSegments = append(p.closedSegments, seg.export(p.id))
 	return &Result{SpilledSeqs: seqsOf(spilled)}

@@ -70,7 +70,7 @@ func (p *partition) lowerHorizon(l *segmentList, startMs int64) {
 	if !p.tracksPastSettings() || l == nil {
 		return
 	}
-	currentHorizonMs := p.clockMs - p.settings.RetentionMs
+	currentHorizonMs := p.horizonAt(p.clockMs)
 	if l.horizonMs < startMs || l.horizonMs <= currentHorizonMs {
 		return // the message is after the horizon, or the horizon is already that of the current retention
 	}

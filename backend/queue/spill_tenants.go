@@ -112,7 +112,7 @@ func (p *partition) spillTenant(c *Spill) *Result {
 // with its position.
 func (p *partition) addTenantSegment(seg segment) segment {
 	if p.spilledTenants == nil {
-		p.spilledTenants = newSegmentList(SegmentMessagesMax, p.clockMs-p.settings.RetentionMs)
+		p.spilledTenants = newSegmentList(SegmentMessagesMax, p.horizonAt(p.clockMs))
 		p.tenantBacklogs = tenantBacklogs{byGroup: map[string]*tenantBacklog{}}
 	}
 	seg.position = tenantPositionBit | int64(seg.number)

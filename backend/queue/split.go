@@ -149,6 +149,7 @@ func (s *State) splitOff(p *partition, layout *Layout) {
 	child := s.createPartition(childID, p.settings, p.clockMs)
 	child.stableOrderFromMs = p.stableOrderFromMs
 	child.dropAtMs = p.dropAtMs
+	child.gap = p.gap
 	child.lastMigration = p.lastMigration
 	child.splitsProcessed = p.splitsProcessed
 	child.lastMoveByOrigin = maps.Clone(p.lastMoveByOrigin) // the retry of a transfer may now go to the child

@@ -330,6 +330,9 @@ func (s *State) describe(p *partition, nowMs int64) PartitionStats {
 		described.Missed = 0
 	} else {
 		described.RetentionMs = s.effectiveRetentionMs(p)
+		if oldestMs := described.OldestSentMs; oldestMs > 0 { // a gap keeps the oldest message longer
+			described.RetentionMs = p.gap.expiryMs(described.RetentionMs, oldestMs) - oldestMs
+		}
 		described.ExpiredMs = p.lastExpiryMs
 		missedAtLastCommand := p.expiredUnread + p.missedInLog
 		if p.countsExpiries() && described.Missed > missedAtLastCommand {

@@ -256,20 +256,21 @@ func (p *partition) stats(nowMs int64) Stats {
 	return stats
 }
 
-// nextExpiryMs returns when the next message or segment expires, or math.MaxInt64 if there is none.
-func (p *partition) nextExpiryMs() int64 {
+// nextExpiryMs returns when the next message or segment expires, or math.MaxInt64 if there is none. gap is usually
+// the partition's own.
+func (p *partition) nextExpiryMs(gap timeGap) int64 {
 	nextMs := int64(math.MaxInt64)
 	if oldest, ok := p.messages.Min(); ok {
-		nextMs = p.retentionStartMs(&oldest) + p.settings.RetentionMs
+		nextMs = gap.expiryMs(p.settings.RetentionMs, p.retentionStartMs(&oldest))
 	}
 	if oldest, ok := p.deadLettersByAge.Min(); ok {
-		nextMs = min(nextMs, oldest.originalSentMs+p.settings.RetentionMs)
+		nextMs = min(nextMs, gap.expiryMs(p.settings.RetentionMs, oldest.originalSentMs))
 	}
 	for l := range p.visibleLists {
-		nextMs = min(nextMs, l.first().newestMs+p.settings.RetentionMs)
+		nextMs = min(nextMs, gap.expiryMs(p.settings.RetentionMs, l.first().newestMs))
 	}
 	if p.ownsLog() && p.log.segments.messages > 0 {
-		nextMs = min(nextMs, p.log.segments.first().newestMs+p.settings.Log.RetentionMs)
+		nextMs = min(nextMs, gap.expiryMs(p.settings.Log.RetentionMs, p.log.segments.first().newestMs))
 	}
 	return nextMs
 }
@@ -280,10 +281,10 @@ func (p *partition) expireMessages() {
 		p.expireSegments(l)
 	}
 	if l := p.spilledDelayed; l != nil && l.hasShortDelays { // its expired messages are removed when they are reloaded
-		l.horizonMs = max(l.horizonMs, p.clockMs-p.settings.RetentionMs)
+		l.horizonMs = max(l.horizonMs, p.horizonAt(p.clockMs))
 	}
 	if p.ownsLog() {
-		p.log.expire(&p.settings.Log, p.clockMs)
+		p.log.expire(&p.settings.Log, p.gap, p.clockMs)
 	}
 
 	for {
@@ -296,7 +297,7 @@ func (p *partition) expireMessages() {
 	// Dead letters expire out of order, so they have their own index.
 	for {
 		oldest, ok := p.deadLettersByAge.Min()
-		if !ok || oldest.originalSentMs+p.settings.RetentionMs > p.clockMs {
+		if !ok || oldest.originalSentMs > p.horizonAt(p.clockMs) {
 			return
 		}
 		p.expire(p.mustGet(oldest.seq))

@@ -273,7 +273,7 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
 	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip, queue.KindReload,
-		queue.KindEvict, queue.KindInline:
+		queue.KindEvict, queue.KindInline, queue.KindOpenGap, queue.KindShortenGap:
 		return false // only the slot's own leader proposes these
 	case queue.KindImport: // the data of a migrating partition
 		return peer.Has("backend")

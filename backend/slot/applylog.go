@@ -122,6 +122,8 @@ func (t *appliedText) input(c *queue.Command) {
 		t.entry("migration", c.Import.Migration, "part", c.Import.Part, "parts", c.Import.Parts)
 	case queue.KindPauseMoves:
 		t.entry("backup", c.PauseMoves.Backup, "forMs", c.PauseMoves.ForMs)
+	case queue.KindOpenGap, queue.KindShortenGap:
+		t.entry("lengthMs", c.Gap.LengthMs)
 	case queue.KindBill:
 		for _, a := range c.Bill.Counts {
 			t.entry("name", a.Name, "payer", a.Payer, "action", a.Action, "requests", a.Requests)

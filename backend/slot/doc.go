@@ -35,6 +35,7 @@
 //	machine.go    applying Raft entries
 //	waits.go      long polls
 //	expiry.go     retention in idle partitions
+//	expiry_gap.go retention after a jump of the time
 //	size.go       reporting the size of the state to the budget
 //	applylog.go   logging each applied command, for audits
 //

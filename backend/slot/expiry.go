@@ -15,11 +15,22 @@ import (
 const expiryInterval = 30 * time.Second
 
 // runExpiry proposes a KindExpire for each partition with expired messages, once per expiryInterval, until ctx ends.
+// It also runs when a gap has opened (expiry_gap.go).
 func (s *Slot) runExpiry(ctx context.Context) {
-	for node.Wait(ctx, s.host.Clock, expiryInterval) == nil {
+	started := s.host.Clock.Now()
+	timer := s.host.Clock.NewTimer(expiryInterval)
+	defer timer.Stop()
+	for ; ; timer.Reset(expiryInterval) {
+		select {
+		case <-timer.C():
+		case <-s.expiryWake:
+		case <-ctx.Done():
+			return
+		}
 		if !s.replica.IsLeader() {
 			continue
 		}
+		s.tendGaps(ctx, node.Since(s.host.Clock, started))
 		for _, id := range s.partitionsToExpire(s.replica.NowMs()) {
 			command := queue.Command{Partition: id, Kind: queue.KindExpire}
 			if _, err := s.replica.Propose(ctx, command.Encode()); err != nil && ctx.Err() == nil {

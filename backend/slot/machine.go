@@ -94,6 +94,9 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 	case queue.KindSkip: // the slot continues after a disaster, and may have lost the Raft entries of migrations
 		s.unconfirmedSince = s.host.Clock.Now()
 		s.afterMigrationStep()
+	case queue.KindOpenGap:
+		s.waits.markAllDirty()
+		signal(s.expiryWake)
 	case queue.KindMigrate:
 		s.afterMigrationStep()
 	case queue.KindImport:

@@ -103,6 +103,7 @@ var withoutCommand = []health.Code{
 	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken, health.CopyIncomplete,
 	health.LayoutUnsafe, health.LimitAhead, health.BackupLost, health.BackupSameDisk, health.FilesLost,
 	health.DeliveryMoved, health.HostRestarts, health.LogStalled, health.NameUnresolved, health.ReadsFail,
+	health.TimeAhead, health.ExpiryPostponed,
 	health.DataVolatile, health.MachineShared,
 }
 

@@ -191,6 +191,10 @@ const (
 	LeaderDoubted Code = "leader-doubted"
 	// ClockOffset: the clock of a host differs from those of other hosts.
 	ClockOffset Code = "clock-offset"
+	// TimeAhead: the replicated time, which never goes back, is ahead of the clocks. A clock was ahead, or is behind now.
+	TimeAhead Code = "time-ahead"
+	// ExpiryPostponed: the time of a single machine has jumped ahead, and messages will expire after an hour's grace.
+	ExpiryPostponed Code = "expiry-postponed"
 	// StateMismatch: replicas that must be identical have diverged.
 	StateMismatch Code = "state-mismatch"
 	// GroupStopped: a Raft group cannot apply an entry of its log, so all its data is unavailable.
@@ -334,6 +338,12 @@ var kinds = map[Code]kind{
 		remedy: "Receive and delete messages, or purge queues that are not needed. Sends are then accepted again. " +
 			"Or restart the host with a larger --max-memory."},
 	ClockOffset: {severity: Warning, ofSubject: true, remedy: "Check the time service (NTP, chrony) of the host."},
+	TimeAhead: {severity: Warning, advance: true,
+		remedy: "If the clock is behind, correct it. Otherwise timestamps and schedules stay ahead, and the difference " +
+			"shrinks by 14 minutes per day. To end it at once, restore a new backup into an empty data directory."},
+	ExpiryPostponed: {severity: Warning, advance: true,
+		remedy: "If the clock is wrong, correct it before that time, and the messages keep their full retention. " +
+			"If it is right, consume them before that time, or raise MessageRetentionPeriod."},
 	Rejoining: {severity: Warning,
 		remedy: "Wait, and keep the other hosts running: until the host has caught up, " +
 			"the loss of another one makes the slots that they share unavailable."},

@@ -397,10 +397,13 @@ func (r *Replica) propose(batch []Operation, start time.Time) *proposal {
 	if len(batch) == 0 {
 		return nil
 	}
-	timestamp, ok := r.nextTimestamp()
+	timestamp, onJump, ok := r.nextTimestamp()
 	if !ok {
 		failAll(batch, ErrNotLeader)
 		return nil
+	}
+	if onJump != nil {
+		batch = slices.Insert(batch, 0, Operation{Data: onJump, Done: func(any, error) {}})
 	}
 	future := r.beginEntry(encodeEntry(timestamp, batch))
 	return &proposal{batch: batch, start: start, future: future}
@@ -441,22 +444,27 @@ func dropExpired(batch []Operation, now time.Time) []Operation {
 
 // nextTimestamp returns the replicated time (clock.go) for the next entry. Before a group's first operation, it also
 // sets the group's initial level (protocol version). ok is false if that fails, or if this host knows the clocks of too
-// few members, as is the case just after its own wall clock was stepped.
-func (r *Replica) nextTimestamp() (timestamp int64, ok bool) {
+// few members, as is the case just after its own wall clock was stepped. If the time jumps ahead, the entry must begin
+// with the operation onJump (clock_jump.go).
+func (r *Replica) nextTimestamp() (timestamp int64, onJump []byte, ok bool) {
 	now := r.groups.clocks.now()
 	// A replica that does not know the group's time has applied no operation, so the group may be new.
 	if !r.clock.initialized() {
 		if r.setInitialLevel() != nil {
-			return 0, false
+			return 0, nil, false
 		}
 		now = r.groups.clocks.now() // setInitialLevel has waited for Raft
 		r.clock.initFrom(r.groups.allReplicas(), now)
+	}
+	onJump, err := r.prepareTimeJump(now)
+	if err != nil {
+		return 0, nil, false
 	}
 	timestamp, ok = r.clock.timeAt(now)
 	if ok {
 		r.clock.advanceTo(timestamp, now)
 	}
-	return timestamp, ok
+	return timestamp, onJump, ok
 }
 
 // encodeEntry encodes a batch as a log entry (machine.go has the format), and computes its checksum.

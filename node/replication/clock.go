@@ -44,9 +44,8 @@ const (
 	slowdownDivisor = 100
 	// faultyClockMs is how far behind a group's time a clock must be to count as faulty.
 	faultyClockMs = 60 * 1000
-	// outageMaxMs is how far a group's time may jump ahead on the evidence of a minority of the clocks. It is the
-	// longest time for which all hosts are assumed to be down at once.
-	outageMaxMs = 30 * 24 * 3600 * 1000
+	// outageMaxMs is how far a group's time may jump ahead on the evidence of a minority of the clocks.
+	outageMaxMs = int64(TimeJumpMax / time.Millisecond)
 )
 
 // localTime is a simultaneous reading of this host's wall clock and monotonic clock. The wall clock can be stepped. The
@@ -159,6 +158,7 @@ type groupClock struct {
 	lastMs     int64      // the group's time at lastUptime; 0 until the clock is initialized
 	lastUptime time.Duration
 	agreed     localTime // the quorum's time at the last successful compareClocks, or zero
+	applied    localTime // the latest timestamp of an applied entry, and when it was applied; or zero
 }
 
 // advanceTo records that the group's time is at least ms.
@@ -172,7 +172,15 @@ func (g *groupClock) advanceTo(ms int64, now localTime) {
 }
 
 // observeApplied records that an entry with this timestamp was applied.
-func (g *groupClock) observeApplied(ms int64) { g.advanceTo(ms, g.clocks.now()) }
+func (g *groupClock) observeApplied(ms int64) {
+	now := g.clocks.now()
+	g.advanceTo(ms, now)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if ms > g.applied.wallMs {
+		g.applied = localTime{wallMs: ms, uptime: now.uptime}
+	}
+}
 
 // initialized reports whether this host has learned the group's time, from an entry, a snapshot or initFrom.
 func (g *groupClock) initialized() bool {

@@ -135,6 +135,10 @@ type Config struct {
 	// because its state machine cannot keep up. It must return quickly. Default nil.
 	CheckBackpressure func() error
 
+	// OnTimeJump, if not nil, is called if this host is the only voter, and the next entry's timestamp jumps ahead
+	// (clock_jump.go). It returns an operation with which that entry begins, or nil. Default nil.
+	OnTimeJump func(jumpMs int64) []byte
+
 	// Level, if not nil, returns the level (protocol version, see package level) that all hosts support, and to which
 	// the group may therefore be upgraded. While this host leads, it raises the group to this level within
 	// CheckInterval. Level may be called at any time. Default nil.

@@ -63,6 +63,7 @@
 //   - retry.go: retries failed AppendEntries and InstallSnapshot calls
 //   - readahead.go: bounds the memory of committed entries that wait to be applied
 //   - clock.go: the replicated time in log entries
+//   - clock_jump.go: jumps of that time in a group with a single voter
 //   - housekeeping.go: the periodic work of a replica
 //   - halt.go: stops a replica whose state machine panics
 //   - logging.go: adapts the log messages of hashicorp/raft

@@ -45,6 +45,7 @@ type Groups struct {
 	snapshotLimiter *rateLimiter   // limits the snapshot I/O of all groups
 	bulk            *bulkTransfers // throttles bulk transfers to other hosts
 	clocks          *memberClocks  // the latest readings of the other hosts' clocks
+	jumpLimit       jumpLimit      // see LimitTimeJumps
 	processID       uint64         // random; detects a second process that runs as the same host
 	// snapshotPermit is a semaphore of size 1. The groups write their snapshots one at a time, so the disk does not
 	// need space for all snapshots at once.

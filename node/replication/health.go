@@ -94,10 +94,16 @@ func findUnhealthyFollowers(before, current []FollowerStatus) (silent, stuck []s
 	return silent, stuck
 }
 
-// watchClocks reports, on the leader, the voters whose clocks differ too much from those of the quorum.
+// watchClocks reports, on the leader, the voters whose clocks differ too much from those of the quorum. It also
+// reports a replicated time that is ahead of the quorum's clocks.
 func (r *Replica) watchClocks() {
 	if !r.IsLeader() {
 		return
+	}
+	if ahead, _ := r.AheadOfClocks(); ahead > 0 {
+		now := time.UnixMilli(r.NowMs()).UTC().Format("2006-01-02 15:04 MST")
+		text := fmt.Sprintf("the time of the queues is %s, which is %v ahead of the clock", now, ahead.Round(time.Minute))
+		r.groups.host.Problems.Note(health.TimeAhead, "", text)
 	}
 	for _, skewed := range r.clock.compareClocks(r.groups.clocks.now()) {
 		direction := "ahead of"

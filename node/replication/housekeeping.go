@@ -37,6 +37,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 
 		followers = r.watchFollowers(followers)
 		r.watchClocks()
+		r.recordTime(ctx)
 		r.requestDigest(ctx)
 		r.raiseLevel(ctx)
 		// Without a data directory no file can be written. disk_lostfiles.go reports that.

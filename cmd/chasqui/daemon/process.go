@@ -54,6 +54,8 @@ type process struct {
 	book *addressBook
 	// tiebreaker is true if its replicas lead only when they must.
 	tiebreaker bool
+	// clockFlags is nil unless the process is a single machine, which must not follow a large jump of its clock.
+	clockFlags *clockFlags
 	// temporary is true if the process is a step of a server's start, and so must not tell systemd that it is ready.
 	temporary bool
 	// replicas is nil until a role opens them.

@@ -143,6 +143,11 @@ func openReplicas(
 		p.replicas.BecomeTiebreaker()
 	}
 	p.atStop(p.replicas.Close)
+	if p.clockFlags != nil {
+		if err := p.clockFlags.limitTimeJumps(p.host, journal, p.replicas); err != nil {
+			return nil, err
+		}
+	}
 	p.setup.journal.Store(journal)
 	p.shows(journal.Metrics, p.replicas.Metrics)
 	return p.replicas, datadir.KeepFiles(p.folder, p.process.role, p.replicas)

@@ -47,6 +47,7 @@ type ServeCommand struct {
 	catalogFlags     `embed:""`
 	backlogFlags     `embed:""`
 	replicaFlags     `embed:""`
+	clockFlags       `embed:""`
 	adminFlags       `embed:""`
 	queueFlags       `embed:""`
 	compatFlags      `embed:""`
@@ -111,7 +112,8 @@ func (c *ServeCommand) Validate() error {
 		}
 	}
 	return cmp.Or(c.apiFlags.Validate(), c.certificateFlags.Validate(), c.proxyFlags.Validate(), c.catalogFlags.Validate(),
-		validateMaxMemory(c.MaxMemory), c.backlogFlags.Validate(), c.CheckBackups(c.Data), c.replicaFlags.Validate())
+		validateMaxMemory(c.MaxMemory), c.backlogFlags.Validate(), c.CheckBackups(c.Data), c.replicaFlags.Validate(),
+		c.clockFlags.Validate())
 }
 
 // settings returns the flags from which the lifecycle is derived.

@@ -57,6 +57,9 @@ func (m *allRoles) run() error {
 	m.process = p
 	p.tiebreaker = m.Tiebreaker
 	p.temporary = m.job != nil
+	if m.plan.State.HasNoPeers() {
+		p.clockFlags = &m.clockFlags
+	}
 	p.host.Log.Info("the machine is starting", "state", m.plan.State.String())
 	if err := m.describeForCommands(); err != nil {
 		return err

@@ -34,7 +34,7 @@ var checklist = []struct {
 	{"disks", (*survey).checkDisks,
 		[]health.Code{health.DiskFull, health.DiskLow, health.SyncSlow, health.ReadsFail, health.SnapshotFails,
 			health.FilesLost}},
-	{"clocks", (*survey).checkClocks, []health.Code{health.ClockOffset}},
+	{"clocks", (*survey).checkClocks, []health.Code{health.ClockOffset, health.TimeAhead, health.ExpiryPostponed}},
 	{"open-files", (*survey).checkOpenFiles, []health.Code{health.ConnectionsFull, health.ConnectionsLow}},
 	{"dead-letters", (*survey).checkDeadLetters, []health.Code{health.TopicLost}},
 	{"alerts", (*survey).checkAlerts, nil},
