@@ -129,7 +129,7 @@ func TestMetadataHostsThatWentOnWithoutAnother(t *testing.T) {
 	require.Contains(t, requireRefused(t, c, "metadata-2"), "lacks committed entries")
 	refusal := requireRefused(t, c, "metadata-2")
 	require.Contains(t, refusal, "lacks committed entries", "it does not try again")
-	require.Contains(t, refusal, "--rejoin")
+	require.Regexp(t, "(?s)only copy.*chasqui export.*--rejoin", refusal)
 }
 
 func TestASecondMetadataHostOnACopyIsRefused(t *testing.T) {

@@ -75,6 +75,7 @@ var drills = map[string]func(*drill){
 	"no-leader":             disksLost,
 	"data-lost":             dataSetAside,
 	"catalog-rewound":       catalogRewound,
+	"writes-lost":           machineRewound,
 	"vip-unheld":            vipInWrongZone,
 	"founding":              founderMissing,
 	"alone-outdated":        aloneOutdated,

@@ -8,9 +8,11 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -348,4 +350,48 @@ func leaderDoubted(d *drill) {
 	d.appears()
 	d.follow("host revoke", strings.Fields(d.says(`host \S+ claims`))[1])
 	d.ends()
+}
+
+// machineRewound restores a VM snapshot of one machine, while the only other machine with the later writes is down.
+func machineRewound(d *drill) {
+	const rewound, newest, absent = "127.0.0.1", "127.0.0.2", "127.0.0.3"
+	d.found(3, "")
+	d.run("queue create q")
+	time.Sleep(drillStep)
+	synctest.Wait() // no file changes while it is copied
+	require.NoError(d, os.CopyFS("snapshot", os.DirFS(rewound)))
+	d.stop(absent)
+	d.awaitCommand("msg send q acknowledged")
+	time.Sleep(drillStep)
+	d.stop(newest, rewound)
+	require.NoError(d, os.RemoveAll(rewound))
+	require.NoError(d, os.Rename("snapshot", rewound))
+	d.restart(rewound, "")
+	d.restart(absent, "")
+	d.awaitCommand("msg send q later")
+
+	d.exits(newest)
+	d.appears()
+	d.says(newest + " still has the writes")
+	require.Regexp(d, "(?s)only copy.*chasqui export.*Only then", d.said(d.lines[newest]))
+	d.follow("export", newest+" rescued")
+	rescued, err := os.ReadFile("rescued/" + account + "/q.jsonl")
+	require.NoError(d, err)
+	require.Contains(d, string(rescued), "acknowledged")
+	d.ahead.Store(int64(25 * time.Hour))
+	d.ends()
+}
+
+// exits starts a server again, and waits until it terminates itself.
+func (d *drill) exits(name string) {
+	d.mayFail.Store(true)
+	d.restart(name, "")
+	d.await(func() error {
+		if d.failures.Load() == 0 {
+			return errors.New(name + " continues")
+		}
+		return nil
+	})
+	d.stop(name)
+	d.mayFail.Store(false)
 }

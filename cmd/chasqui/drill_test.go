@@ -53,6 +53,9 @@ type drill struct {
 	openFiles, ahead atomic.Int64
 	// free, unless it is 0, is the room that the disks report of the servers that start from now on.
 	free atomic.Int64
+	// failures counts the hosts that have terminated themselves. That fails the drill, unless mayFail is set.
+	failures atomic.Int64
+	mayFail  atomic.Bool
 
 	secure *tls.Config // nil unless clients use TLS
 	sqs    *sqs.Client
@@ -137,13 +140,16 @@ func (d *drill) execute(ctx context.Context, command string, stdout, stderr io.W
 // prepare parses a command line, which takes longer than most commands.
 func (d *drill) prepare(ctx context.Context, command string, stdout, stderr io.Writer) (run func() error, err error) {
 	network := d.network.From(net.IPv4(127, 0, 0, 1))
+	bootID := "127.0.0.1" // each --self is a machine of its own
 	if self := regexp.MustCompile(`--self (\S+)`).FindStringSubmatch(command); self != nil {
 		network = d.network.From(net.ParseIP(self[1]))
+		bootID = self[1]
 	}
 	machine := &cli.Machine{Dial: d.dial, UntilStop: func() (context.Context, func()) { return ctx, func() {} }}
 	machine.Adapt = func(host *node.Host) {
 		d.network.Connect(host)
 		host.Network, host.OpenFilesMax, host.MemoryMax = network, int(d.openFiles.Load()), 0
+		host.BootID = bootID
 		host.Problems = health.NewList(func() time.Time { return time.Now().Add(time.Duration(d.ahead.Load())) })
 		if host.Disk != nil {
 			host.Disk = unsyncedDisk{host.Disk}
@@ -151,7 +157,12 @@ func (d *drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 		if host.Disk != nil && d.free.Load() != 0 {
 			host.Disk = smallDisk{host.Disk, &d.free}
 		}
-		host.Fail = func(err error) { d.Errorf("%s: %v", command, err) }
+		host.Fail = func(err error) {
+			d.failures.Add(1)
+			if !d.mayFail.Load() {
+				d.Errorf("%s: %v", command, err)
+			}
+		}
 	}
 	line := commandLine{Global: cli.Global{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Machine: machine}}
 	args := words(command)

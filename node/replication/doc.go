@@ -109,6 +109,8 @@
 //   - rejoin_mark.go: the file that records a rejoin in progress
 //   - rejoin_stale.go: starts safely on a data directory that may be a stale copy
 //   - rejoin_guard.go: detects lost entries while Raft runs
+//   - rejoin_history.go: detects lost entries before a snapshot replaces them
+//   - rejoin_report.go: tells the other members that they have lost entries
 //   - rejoin_query.go: queries the other members for their terms and logs
 //
 // Full disks and lost files:

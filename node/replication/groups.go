@@ -28,6 +28,7 @@ const (
 	MethodProcessID   rpc.Method = 6 // asks which process runs at an address; also probes links (leader_probe.go)
 	MethodCampaign    rpc.Method = 7 // leadership transfer (leader_handover.go)
 	MethodQuery       rpc.Method = 8 // a query between state machines (snapshot_query.go)
+	MethodReportLoss  rpc.Method = 9 // says that the group has lost committed entries (rejoin_report.go)
 )
 
 // Groups holds the replicas of one process, and the resources that they share: the connections to other hosts, the
@@ -116,6 +117,7 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 	server.Handle(MethodProcessID, g.handleProcessID)
 	server.Handle(MethodCampaign, g.handleCampaign)
 	server.Handle(MethodQuery, g.handleQuery)
+	server.Handle(MethodReportLoss, g.handleLossReport)
 	return g
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node/level"
+	"chasqui/node/level/feature"
 )
 
 // This file has the interface that a replicated state machine implements, the format of log entries, and the adapter
@@ -145,6 +146,10 @@ type fsm struct {
 	// taken now ends at this index. Raft's applied index can be higher, because it also counts the no-op entries of new
 	// leaders.
 	lastApplied atomic.Uint64
+	// history has the latest terms of the applied commands (rejoin_history.go). publishedHistory is a copy for other
+	// goroutines, from the last capture or Restore.
+	history          termHistory
+	publishedHistory atomic.Pointer[termHistory]
 	// observeTime is called with lastTimeMs whenever an entry or a snapshot is applied.
 	observeTime func(ms int64)
 	// takeDigest is called after an entry that requests a digest has been applied.
@@ -180,6 +185,9 @@ type fsm struct {
 // decoded, because this replica must not continue with a state that differs from that of the others.
 func (f *fsm) Apply(log *raft.Log) any {
 	defer f.lastApplied.Store(log.Index)
+	if f.groupLevel() >= feature.TermHistories { // so that all replicas begin their histories with the same command
+		f.history = f.history.add(log)
+	}
 	f.countGrowth(len(log.Data))
 	if newLevel, ok := decodeLevel(log.Data); ok {
 		// prepareLevel persists the level, and terminates the host if this binary does not support the level.

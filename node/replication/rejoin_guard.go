@@ -21,8 +21,8 @@ import (
 //     shorter, the follower has lost entries.
 //   - No replica truncates an entry that it knows to be committed. A leader that demands this was elected by hosts that
 //     have lost the entry, while this replica was down. Each replica stores its commit index every second, so it also
-//     knows the index after a restart. The entry can still be lost unnoticed in one way: if the leader sends a snapshot
-//     that reaches beyond the end of this replica's log.
+//     knows the index after a restart. If the leader sends a snapshot that reaches beyond the end of this replica's
+//     log, rejoin_history.go makes the comparison.
 //
 // In both cases the host terminates, so that an operator can decide what to do. Its data directory is retired, which
 // means marked so that no process starts on it.
@@ -122,14 +122,20 @@ func (r *Replica) checkTruncate(from uint64, entireLog bool) error {
 func (r *Replica) failOnLostEntries(from, to uint64) error {
 	leader, _ := r.Leader()
 	err := fmt.Errorf("%s, which leads %s now, lacks committed entries from %d on, up to %d at least: the other hosts "+
-		"have gone on with old copies of their data, and what only this host has would be lost",
+		"have continued from old copies of their data, and only this host has these entries",
 		leader, r.cfg.Name, from, to)
 	if instance := r.currentRaft(); instance != nil {
 		if verifyErr := r.verifyLeaderTerm(leader, instance.raft.CurrentTerm()); verifyErr != nil {
 			return verifyErr
 		}
 	}
-	r.retire(err)
+	host := r.groups.host
+	if markErr := identity.RetireOnlyCopy(host.Disk, err.Error()); markErr != nil {
+		host.Log.Error("the data directory could not be marked as retired", "error", markErr)
+	}
+	r.reportLoss(from, to)
+	host.Fail(fmt.Errorf("%w. Keep its data directory, and save its messages with chasqui export: see "+
+		"\"A machine has returned from a snapshot\" in docs/disaster.md", err))
 	return err
 }
 

@@ -286,15 +286,19 @@ func (r *Replica) installSnapshot(ctx context.Context, instance *raftInstance, i
 	// reads the snapshot. So the snapshot is compared with the log at the first read.
 	last := logEnd{term: req.LastLogTerm, index: req.LastLogIndex}
 	mustRestart := false
-	check := sync.OnceValue(func() error {
+	check := sync.OnceValues(func() (io.Reader, error) {
 		// Raft must be restarted if the snapshot replaces a longer log (snapshot_restart.go).
 		mustRestart = r.needsRestartAfterInstall(last.index)
-		return r.checkSnapshot(last)
+		if err := r.checkSnapshot(last); err != nil {
+			return nil, err
+		}
+		history, complete := peekHistory(reader)
+		return complete, r.checkHistory(history)
 	})
 
 	if r.snapshotMu.TryLock() { // fails while the replica writes its own snapshot
 		r.installingIndex.Store(req.LastLogIndex)
-		message := raft.RPC{Command: req, Reader: checkedReader{reader: reader, check: check}}
+		message := raft.RPC{Command: req, Reader: checkedReader(check)}
 		incoming.response, incoming.err = instance.transport.deliver(ctx, message)
 		r.installingIndex.Store(0)
 		r.snapshotMu.Unlock()
@@ -310,17 +314,15 @@ func (r *Replica) installSnapshot(ctx context.Context, instance *raftInstance, i
 	}
 }
 
-// checkedReader calls check before each read, and fails if check returns an error.
-type checkedReader struct {
-	reader io.Reader
-	check  func() error
-}
+// checkedReader is called before each read. It returns the reader to use, or the error with which the read fails.
+type checkedReader func() (io.Reader, error)
 
-func (r checkedReader) Read(p []byte) (int, error) {
-	if err := r.check(); err != nil {
+func (check checkedReader) Read(p []byte) (int, error) {
+	reader, err := check()
+	if err != nil {
 		return 0, err
 	}
-	return r.reader.Read(p)
+	return reader.Read(p)
 }
 
 // endTransfer aborts the transfer to a replica that is stopping. Otherwise Raft's shutdown would wait for the remaining

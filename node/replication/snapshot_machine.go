@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -15,7 +16,7 @@ import (
 // replicated time (clock.go) and its level, which is its protocol version (level.go). They form the head of the
 // snapshot's contents:
 //
-//	negated level(8), omitted if the level is 1 | time in ms(8) | the state machine's data
+//	negated level(8), omitted if the level is 1 | time in ms(8) | history (rejoin_history.go) | the state machine's data
 //
 // The time is never negative, so the sign of the first number shows whether the level is present.
 
@@ -24,6 +25,7 @@ type fsmSnapshot struct {
 	snapshot Snapshot
 	timeMs   int64
 	level    int
+	history  termHistory
 }
 
 // Snapshot implements raft.FSM.
@@ -41,7 +43,22 @@ func (f *fsm) capture() (fsmSnapshot, error) {
 		return fsmSnapshot{}, errHalted
 	}
 	s, err := f.machine.Snapshot()
-	return fsmSnapshot{snapshot: s, timeMs: f.lastTimeMs, level: f.groupLevel()}, err
+	return fsmSnapshot{snapshot: s, timeMs: f.lastTimeMs, level: f.groupLevel(), history: f.publishHistory()}, err
+}
+
+// publishHistory returns a copy of the history, which snapshotHistory returns from now on.
+func (f *fsm) publishHistory() termHistory {
+	history := slices.Clone(f.history)
+	f.publishedHistory.Store(&history)
+	return history
+}
+
+// snapshotHistory returns the history as of the last capture or Restore. It may be called concurrently.
+func (f *fsm) snapshotHistory() termHistory {
+	if history := f.publishedHistory.Load(); history != nil {
+		return *history
+	}
+	return nil
 }
 
 // Restore implements raft.FSM. If it fails at startup, Raft tries an older snapshot. If it fails while a leader's
@@ -64,9 +81,15 @@ func (f *fsm) restore(r io.Reader) error {
 	if err := f.prepareLevel(groupLevel); err != nil {
 		return err
 	}
+	history, err := readHistory(r, groupLevel)
+	if err != nil {
+		return fmt.Errorf("read the history of the snapshot: %w", err)
+	}
 	if err := f.machine.Restore(r); err != nil {
 		return fmt.Errorf("restore %s: %w", f.name, err)
 	}
+	f.history = history
+	f.publishHistory()
 	f.lastApplied.Store(0) // 0 means that no entry has been applied since the last restore
 	f.lastTimeMs = timeMs
 	f.observeTime(f.lastTimeMs)
@@ -96,6 +119,9 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	}
 
 	if _, err := sink.Write(s.head()); err != nil {
+		return err
+	}
+	if err := s.history.write(sink, s.level); err != nil {
 		return err
 	}
 	_, err = s.snapshot.WriteTo(sink)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/metadata"
 	"chasqui/node"
+	"chasqui/node/identity"
 )
 
 // errHasData refuses --rejoin. explainDamage adds the command that empties the folder.
@@ -28,6 +30,13 @@ func (f *replicaFlags) rejoins(p *process, latest func() int64) (ms int64, err e
 	reason, err := p.folder.Retired()
 	if err != nil {
 		return 0, err
+	}
+	onlyCopy, err := identity.IsOnlyCopy(p.host.Disk)
+	if err != nil {
+		return 0, fmt.Errorf("list the data directory: %w", err)
+	}
+	if onlyCopy {
+		return 0, onlyCopyError(cmp.Or(reason, "the other hosts have lost writes that this host has"))
 	}
 	if reason != "" {
 		return 0, fmt.Errorf("%w: %s", node.ErrDamaged, reason)

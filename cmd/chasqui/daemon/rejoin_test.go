@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -131,4 +132,14 @@ func TestAManagerAsksTheOthersOfItsCell(t *testing.T) {
 	})
 	manager := &MetadataCommand{cell: "cell-2", Members: map[string]string{"d": "d:1", "e": "e:1", "f": "f:1"}}
 	require.Equal(t, []string{"e:1", "f:1"}, manager.others(&role{process: p})())
+}
+
+func TestTheOnlyCopyIsExportedBeforeItIsMoved(t *testing.T) {
+	disk := memdisk.New()
+	p := processOn(t, disk)
+	require.NoError(t, identity.RetireOnlyCopy(disk, "the others have lost entries"))
+	require.NoError(t, identity.Retire(disk, "another group has noticed something else"))
+	_, err := (&replicaFlags{}).rejoins(p, noLatest)
+	require.ErrorIs(t, err, node.ErrDamaged, "no supervisor starts the host again")
+	require.Regexp(t, `(?s)only copy.*chasqui export data rescued.*Only then.*--rejoin`, explainDamage(err, "data", nil))
 }

@@ -31,6 +31,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	replication.MethodProcessID:   {"raft_process", sameRole},
 	replication.MethodCampaign:    {"raft_campaign", sameRole},
 	replication.MethodQuery:       {"raft_ask", sameRole},
+	replication.MethodReportLoss:  {"raft_report_loss", sameRole},
 
 	metadata.MethodChange:          {"metadata_change", metadataHost},
 	metadata.MethodAdminister:      {"metadata_administer", metadataHost},
@@ -150,6 +151,7 @@ var callers = map[rpc.Method][]string{
 	replication.MethodProcessID:   {sameRole},
 	replication.MethodCampaign:    {sameRole},
 	replication.MethodQuery:       {sameRole},
+	replication.MethodReportLoss:  {sameRole},
 
 	metadata.MethodChange:      {frontendHost, operator},
 	metadata.MethodAdminister:  {operator},

@@ -69,7 +69,7 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 		switch {
 		case incident.Code.FailsRequests():
 			failures.add(&incident)
-		case incident.Code.IsPastLoss() && incident.Code != health.CatalogRewound:
+		case incident.Code.IsPastLoss() && incident.Code != health.CatalogRewound && incident.Code != health.WritesLost:
 			losses.add(&incident)
 		case incident.Code.IsAboutSetup(): // it may stay for years, and must not hide what has just happened
 			setup.add(&incident)
