@@ -88,8 +88,9 @@ func knownSeries(t *testing.T) map[string][]string {
 	}
 
 	var page bytes.Buffer
-	require.NoError(t, queuemetrics.Write(&page, []queuemetrics.Row{{Account: "000000000000", Queue: "work.fifo",
-		Partition: "0", FIFO: true}}))
+	row := queuemetrics.Row{Account: "000000000000", Queue: "work.fifo", Partition: "0", FIFO: true}
+	row.Caps.QueueBytes, row.Caps.AccountBytes = 1, 1
+	require.NoError(t, queuemetrics.Write(&page, []queuemetrics.Row{row}))
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(&page)
 	require.NoError(t, err)

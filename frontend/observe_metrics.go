@@ -63,6 +63,7 @@ func (m *requestMetrics) count(c *caller, action *protocol.Action, outcome strin
 		m.authFailures.Of(strings.ReplaceAll(string(authErr.Kind), " ", "_")).Add(1)
 	case apiErr.Kind == apierror.AccessDenied:
 		m.authFailures.Of("denied").Add(1)
+	case errors.As(err, new(backend.CapError)): // no rate limit; the backend hosts count it as a refused send
 	case errors.Is(err, backend.ErrThrottled):
 		m.rateLimited.Of("queue").Add(1)
 	case apiErr.Kind.Throttles():

@@ -453,3 +453,16 @@ func TestOnlyTheQueueThatFillsTheDiskIsRefused(t *testing.T) {
 		require.Equal(t, accepted, w.drain(1))
 	})
 }
+
+func TestQueuesAreNotBlamedForTheFilesOfOtherPrograms(t *testing.T) {
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{})
+		require.Equal(t, 10, w.fill(1, 10, 1<<10, queue.Send{}))
+		w.disk.SetCapacity(1 << 20)
+		time.Sleep(10 * time.Second)
+		require.Regexp(t, `store only \d+ KiB, so look for other files`, w.problem(health.DiskFull))
+		require.NotContains(t, w.problem(health.DiskFull), "purge")
+	})
+	require.False(t, queuesFillDisk(5<<30, 100<<30))
+	require.True(t, queuesFillDisk(30<<30, 100<<30), "three hosts on one disk")
+}

@@ -209,6 +209,19 @@ groups:
         labels: {severity: customer}
         annotations: {summary: "{{ $labels.queue }} has {{ $value }} messages in flight. At 120,000, consumers receive no more."}
 
+      # Every partition of an account repeats these two metrics.
+      - alert: AccountNearCap
+        expr: max by (installation, account) (chasqui_queue_account_stored_bytes / chasqui_queue_account_cap_bytes) >= 0.8
+        labels: {severity: customer}
+        annotations: {summary: "Account {{ $labels.account }} uses {{ $value | humanizePercentage }} of its cap. At the cap, sends are rejected."}
+
+      - alert: QueueNearCap
+        expr: |
+          sum by (installation, account, queue) (max by (installation, account, queue, partition) (chasqui_queue_stored_bytes))
+            / max by (installation, account, queue) (chasqui_queue_cap_bytes) >= 0.8
+        labels: {severity: customer}
+        annotations: {summary: "{{ $labels.queue }} uses {{ $value | humanizePercentage }} of its cap. At the cap, sends are rejected."}
+
       # For customers, who see only their own queues.
       - alert: DeadLetterQueueGrows
         expr: |

@@ -344,6 +344,34 @@ tests:
 
   # Queues. Two hosts show a partition while its slot changes its leader.
 
+  - name: an account approaches its cap
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_queue_account_stored_bytes{installation="shop",host="backend-1",account="000000000000",queue="orders",partition="0"}', values: '0+100x10'}
+      - {series: 'chasqui_queue_account_cap_bytes{installation="shop",host="backend-1",account="000000000000",queue="orders",partition="0"}', values: '1000x10'}
+      - {series: 'chasqui_queue_account_stored_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="0"}', values: '0+100x10'}
+      - {series: 'chasqui_queue_account_cap_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="0"}', values: '1000x10'}
+    promql_expr_test:
+      - {eval_time: 7m, expr: *firing}
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="AccountNearCap",severity="customer"}', value: 1}]
+
+  - name: the partitions of a queue together approach its cap
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_queue_stored_bytes{installation="shop",host="backend-1",account="000000000000",queue="orders",partition="0"}', values: '0+50x10'}
+      - {series: 'chasqui_queue_cap_bytes{installation="shop",host="backend-1",account="000000000000",queue="orders",partition="0"}', values: '1000x10'}
+      - {series: 'chasqui_queue_stored_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="0"}', values: '0+50x10'}
+      - {series: 'chasqui_queue_cap_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="0"}', values: '1000x10'}
+      - {series: 'chasqui_queue_stored_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="1"}', values: '0+50x10'}
+      - {series: 'chasqui_queue_cap_bytes{installation="shop",host="backend-2",account="000000000000",queue="orders",partition="1"}', values: '1000x10'}
+    promql_expr_test:
+      - {eval_time: 7m, expr: *firing}
+      - eval_time: 9m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="QueueNearCap",severity="customer"}', value: 1}]
+
   - name: messages wait too long in a queue with a limit; another queue has none
     interval: 1m
     input_series:
