@@ -171,7 +171,8 @@ func (s *sites) awaitStatus(tiebreaker string, survives bool) {
 		output, err := exec.Command(binary, "status", "-o", "json", "--data", s.data(tiebreaker)).Output()
 		require.Equal(t, survives, err == nil, "%s", output)
 		require.NoError(t, json.Unmarshal(output, &status))
-		require.Equal(t, survives, status.Survives.Text == "survives the loss of any one data center", status.Survives)
+		const onOneKernel = "survives the loss of any one data center, but several hosts share the machine"
+		require.Equal(t, survives, strings.HasPrefix(status.Survives.Text, onOneKernel), status.Survives)
 		require.Contains(t, status.Hosts, host{tiebreaker, "tiebreaker"})
 		require.NotEmpty(t, status.Slots)
 		for _, group := range slices.Concat(status.Slots, status.Metadata) {

@@ -62,7 +62,7 @@ func TestOneMachineGrowsAndIsRestored(t *testing.T) {
 		m.start(name, "--join", on(a, "host", "invite", name, "--role=all"))
 	}
 	kept.send("growing")
-	m.untilStatus(a, "survives the loss of any one machine")
+	m.untilStatus(a, "survives the loss of any one host") // the machines of this test share a kernel
 	requests.finish(t)
 
 	requests = startTrafficOf(t, newClient, 2)
@@ -78,7 +78,7 @@ func TestOneMachineGrowsAndIsRestored(t *testing.T) {
 	on(b, "host", "revoke", a)
 	m.start(a, "--join", on(b, "host", "invite", a, "--role=all"))
 	kept.send("replaced")
-	m.untilStatus(b, "survives the loss of any one machine")
+	m.untilStatus(b, "survives the loss of any one host")
 	requests.requireComplete(t)
 	untilBackups(t, backups, 2) // the first may have begun before the last send
 

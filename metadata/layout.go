@@ -36,6 +36,8 @@ func (s *Status) LayoutProblems() (problems []health.Problem) {
 			Text: groups[at].Name + " has only two replicas, and stops if either fails"})
 	}
 
+	problems = append(problems, sharedMachineProblems(groups)...)
+
 	zones := failureDomains(groups, zoneOf) // all zones that have a copy
 	for _, zone := range zones {
 		if text := zoneLoss(groups, zone); text != "" && len(zones) > 1 {

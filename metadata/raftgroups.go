@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -143,6 +144,7 @@ func (s *Status) hosts() map[string]copies.Host {
 		if zone == "" {
 			zone = hosts[id].Zone // a host with several roles is added once for each, and one of them may lack the zone
 		}
+		host.BootID = cmp.Or(host.BootID, hosts[id].BootID)
 		if zone != defaultZone {
 			host.Zone = zone
 		}
@@ -154,13 +156,14 @@ func (s *Status) hosts() map[string]copies.Host {
 		members = slices.Concat(members, s.Cells[i].Members)
 	}
 	for i := range members {
-		add(members[i].ID, members[i].Zone, members[i].Address, copies.Host{})
+		add(members[i].ID, members[i].Zone, members[i].Address, copies.Host{BootID: members[i].Vitals.BootID})
 	}
 	for i := range s.Backends {
 		if b := &s.Backends[i]; b.Registration == RegistrationAccepted {
-			add(b.Host.ID, b.Host.Zone, b.Host.Address, copies.Host{Problems: b.Problems})
+			add(b.Host.ID, b.Host.Zone, b.Host.Address, copies.Host{BootID: b.Vitals.BootID, Problems: b.Problems})
 		}
 	}
+	mergeMachines(hosts)
 	return hosts
 }
 

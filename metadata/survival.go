@@ -19,6 +19,8 @@ type Survival struct {
 	// Host is true if the cluster survives the loss of any one host, and Zone if it survives that of any one data center.
 	Host bool `json:"any_host"`
 	Zone bool `json:"any_zone"`
+	// Machine is true if it is known to survive the loss of any one machine, with all hosts on that machine's kernel.
+	Machine bool `json:"any_machine"`
 	// Text is the verdict in one line for operators, with the weakest point if there is one.
 	Text string `json:"text"`
 }
@@ -50,6 +52,9 @@ func (s *Status) Survival() Survival {
 	}
 
 	verdict := s.machineAndZoneSurvival(groups)
+	if verdict.Machine && s.FrontendsShareMachine() {
+		verdict.Text += "; all frontends share one machine"
+	}
 
 	// Warn if only one frontend serves clients. s.Edge lists the frontends and balancers.
 	if at := slices.IndexFunc(s.Edge, func(e EdgeView) bool { return s.IsLastFrontend(e.ID) }); at >= 0 {
@@ -61,32 +66,38 @@ func (s *Status) Survival() Survival {
 // machineAndZoneSurvival returns the verdict for a cluster that survives the loss of any one host.
 func (s *Status) machineAndZoneSurvival(groups []copies.Group) Survival {
 	sharedMachine := s.SharedMachine()
-	machineText := survivesPhrase + "machine"
-	if sharedMachine != "" {
-		machineText = survivesPhrase + "host, but several of them share the machine " + sharedMachine
+	unexamined := s.hostOnUnknownMachine(groups)
+	unknownText := "; it is unknown whether " + unexamined + " shares a machine with other hosts"
+	verdict := Survival{Host: true}
+	switch {
+	case sharedMachine != "":
+		verdict.Text = survivesPhrase + "host, but several of them share the machine " + sharedMachine
+	case unexamined != "":
+		verdict.Text = survivesPhrase + "host" + unknownText
+	default:
+		verdict.Machine = true
+		verdict.Text = survivesPhrase + "machine"
 	}
 	if len(failureDomains(groups, zoneOf)) < 2 {
-		return Survival{Host: true, Text: machineText}
+		return verdict
 	}
 
 	if zone, _ := s.firstFatalLoss(groups, zoneOf); zone != "" {
-		return Survival{Host: true, Text: machineText + "; it " + failsPhrase + "the data center " + zone}
+		verdict.Text += "; it " + failsPhrase + "the data center " + zone
+		return verdict
 	}
 	if id := hostWithoutZone(groups); id != "" {
-		return Survival{Host: true, Text: machineText + "; the data center of " + id + " is unknown (--zone)"}
+		verdict.Text += "; the data center of " + id + " is unknown (--zone)"
+		return verdict
 	}
-	zoneText := survivesPhrase + "data center"
+	verdict.Zone = true
+	verdict.Text = survivesPhrase + "data center"
 	if sharedMachine != "" {
-		zoneText += ", but several hosts share the machine " + sharedMachine
+		verdict.Text += ", but several hosts share the machine " + sharedMachine
+	} else if unexamined != "" {
+		verdict.Text += unknownText
 	}
-	return Survival{Host: true, Zone: true, Text: zoneText}
-}
-
-// SharedMachine returns a machine whose loss would stop a Raft group, or "". If the cluster survives the loss of any
-// one host, such a machine must run several hosts.
-func (s *Status) SharedMachine() string {
-	machine, _ := s.firstFatalLoss(s.groups(), func(c copies.Copy) string { return c.Machine })
-	return machine
+	return verdict
 }
 
 // missingQuorum returns why some group already lacks a quorum of in-sync copies, or "" if none does.

@@ -9,6 +9,7 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/hoststatus"
 	"chasqui/node/replicas"
 )
 
@@ -18,7 +19,7 @@ func inZones(zones ...string) *Status {
 	for i, zone := range zones {
 		id := fmt.Sprint("h", i)
 		s.Backends = append(s.Backends, BackendStatus{Host: catalog.Host{ID: id, Zone: zone, Address: id + ":1"},
-			Alive: true, Registration: RegistrationAccepted})
+			Alive: true, Registration: RegistrationAccepted, Vitals: hoststatus.Vitals{BootID: "kernel of " + id}})
 		s.Slots[0].Replicas = append(s.Slots[0].Replicas,
 			ReplicaStatus{HostID: id, Reported: true, Group: replicas.Status{HostID: id}})
 		leader.Configuration.Voters = append(leader.Configuration.Voters, replicas.MemberName(id))
@@ -38,6 +39,8 @@ func TestWhichLossIsSurvived(t *testing.T) {
 			s.Backends[2].Problems = []health.Problem{{Code: code, Subject: "slot-0", Text: "9s"}}
 		}
 	}
+	const shared = "the loss of this machine would stop slot-0: it runs h0, h1"
+	onKernelOfH0 := func(s *Status) { s.Backends[1].Vitals.BootID = "kernel of h0" }
 	for _, c := range []struct {
 		zones         string
 		change        func(*Status)
@@ -64,12 +67,26 @@ func TestWhichLossIsSurvived(t *testing.T) {
 		{"a b c", func(s *Status) { s.Slots[0].Replicas[1].Reported, s.Slots[0].Replicas[2].Reported = false, false },
 			"would not survive another loss: slot-0 has too few in-sync replicas: h1 is not responding", ""},
 		{"a b c", func(s *Status) { s.Backends[1].Host.Address = "h0:2" },
-			zone + ", but several hosts share the machine h0", ""},
+			zone + ", but several hosts share the machine h0", shared},
 		{"a b c", has(health.ReadsFail), notH0 + "the replica on h2 is incomplete (9s)", ""},
 		{"a b c", has(health.DiskFull), notH0 + "h2 is behind the leader, and its disk is full", ""},
 		{"a a b b c", has(health.CopyIncomplete), notA, ""},
 		{"a a a", func(s *Status) { s.Backends[1].Host.Address = "h0:2" },
-			"survives the loss of any one host, but several of them share the machine h0", ""},
+			"survives the loss of any one host, but several of them share the machine h0", shared},
+		{"a a a", onKernelOfH0, "survives the loss of any one host, but several of them share the machine h0", shared},
+		{"a a a a a", onKernelOfH0, machine, ""},
+		{"a a a", func(s *Status) {
+			s.Backends[0].Host.Address = "127.0.0.1:1"
+			onKernelOfH0(s)
+		}, "survives the loss of any one host, but several of them share the machine 127.0.0.1", ""},
+		{"a a a", func(s *Status) { s.Backends[2].Vitals.BootID = "" },
+			"survives the loss of any one host; it is unknown whether h2 shares a machine with other hosts", ""},
+		{"a a a", func(s *Status) {
+			for _, id := range []string{"f", "g"} {
+				s.Edge = append(s.Edge,
+					EdgeView{EdgeInfo: EdgeInfo{Role: RoleFrontend, ID: id, Vitals: hoststatus.Vitals{BootID: "one"}}})
+			}
+		}, machine + "; all frontends share one machine", ""},
 		{"a a a", func(s *Status) { s.Edge = EdgeViews{{EdgeInfo: EdgeInfo{Role: RoleFrontend, ID: "f"}}} },
 			machine + "; only f serves clients", ""},
 	} {
@@ -78,6 +95,7 @@ func TestWhichLossIsSurvived(t *testing.T) {
 			c.change(s)
 		}
 		want := Survival{Host: strings.HasPrefix(c.want, "survives"), Zone: strings.HasPrefix(c.want, zone), Text: c.want}
+		want.Machine = strings.HasPrefix(c.want, machine) || c.want == zone
 		require.Equal(t, want, s.Survival(), c.zones)
 		require.Equal(t, want.Host, s.StopObstacle("h0") == "", "zones keep no host from stopping: %s", c.zones)
 		for _, p := range s.LayoutProblems() {

@@ -232,7 +232,7 @@ type Lifetime int
 const (
 	Persistent            Lifetime = iota // no such event is known
 	UntilReboot                           // the files are in memory
-	UntilContainerRemoval                 // the files are in the writable layer of a container
+	UntilContainerRemoval                 // the files are in the writable layer or an anonymous volume of a container
 	UntilPodRemoval                       // the files are in an emptyDir volume of Kubernetes
 )
 

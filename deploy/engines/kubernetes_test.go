@@ -169,7 +169,7 @@ func TestKubernetesGrowsOnePodAndRestoresItsBackup(t *testing.T) {
 	c.sendDuring("growth", rolloutFailuresMax, func() {
 		for _, command := range commandsAfter(t, read(t, kubernetesPage), "from one pod to three") {
 			if command == inPod+"status" {
-				u.await(command, "survives the loss of any one machine")
+				u.await(command, "survives the loss of any one host, but several of them share") // the test has one node
 				continue
 			}
 			u.run(command)

@@ -30,8 +30,8 @@ const (
 
 // Host is what the caller knows about a host, apart from the Raft status of its replicas.
 type Host struct {
-	// Zone and Machine are "" if they are unknown.
-	Zone, Machine string
+	// Zone, Machine and BootID are "" if they are unknown. BootID identifies the machine's kernel.
+	Zone, Machine, BootID string
 	// Silent is true if no recent heartbeat describes the host's replica, so that it is unknown whether it lacks data.
 	Silent   bool
 	Problems []health.Problem

@@ -3,6 +3,7 @@ package hoststatus
 import (
 	"time"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -20,11 +21,13 @@ type Vitals struct {
 	MemoryBytes, MemoryMax int64
 	// Busy is the host's recent CPU utilization in percent. Hosts send it from the feature level that introduced cells.
 	Busy int
+	// BootID is node.Host.BootID. Hosts send it from feature.BootIDs on.
+	BootID string
 }
 
 // Fields implements msgpack.Record.
 func (v *Vitals) Fields(f *msgpack.Fields) {
-	later := f.Begin(7, v.Busy > 0)
+	later := f.Begin(7, v.Busy > 0, v.BootID != "" && f.ReaderKnows(feature.BootIDs))
 	f.Cut(&v.Version, textMax)
 	f.Int64(&v.FreeBytes)
 	f.Int64(&v.JournalBytes)
@@ -34,5 +37,8 @@ func (v *Vitals) Fields(f *msgpack.Fields) {
 	f.Int(&v.Level)
 	if later > 0 {
 		msgpack.Number(f, &v.Busy, 100)
+	}
+	if later > 1 {
+		f.Cut(&v.BootID, textMax)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -52,12 +53,23 @@ func (m mount) lifetime(inContainer bool) node.Lifetime {
 		return node.UntilReboot
 	case strings.Contains(m.directory, "/kubernetes.io~empty-dir/"):
 		return node.UntilPodRemoval
+	case m.isAnonymousVolume():
+		return node.UntilContainerRemoval
 	case m.point != "/": // a volume
 		return node.Persistent
 	case hasType("overlay", "fuse.fuse-overlayfs", "aufs"), inContainer && hasType("btrfs", "zfs"):
 		return node.UntilContainerRemoval
 	}
 	return node.Persistent
+}
+
+// isAnonymousVolume reports whether a container engine has made the volume for a VOLUME of the image, because nothing
+// was mounted there. Such a volume has a random name, and the next container gets another one.
+func (m mount) isAnonymousVolume() bool {
+	const randomNameLength = 64
+	parent, name := path.Split(strings.TrimSuffix(m.directory, "/_data"))
+	isRandom := len(name) == randomNameLength && strings.Trim(name, "0123456789abcdef") == ""
+	return isRandom && path.Base(parent) == "volumes"
 }
 
 // isApplicationContainer reports whether Docker or Podman runs this process.

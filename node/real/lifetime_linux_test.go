@@ -1,6 +1,7 @@
 package real
 
 import (
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -10,6 +11,7 @@ import (
 )
 
 func TestVolatileMountsAreRecognized(t *testing.T) {
+	random := strings.Repeat("0f", 32)
 	for _, c := range []struct {
 		mount, marker string
 		want          node.Lifetime
@@ -23,6 +25,8 @@ func TestVolatileMountsAreRecognized(t *testing.T) {
 		{"/ / rw - fuse.fuse-overlayfs fuse-overlayfs rw", "run/.containerenv", node.UntilContainerRemoval},
 		{"/ / rw - zfs pool/docker/1f rw", ".dockerenv", node.UntilContainerRemoval},
 		{"/docker/volumes/a/_data /data rw - zfs pool rw", ".dockerenv", node.Persistent},
+		{"/docker/volumes/" + random + "/_data /data rw - ext4 /dev/sda1 rw", "", node.UntilContainerRemoval},
+		{"/cri/containers/1/volumes/" + random + " /data rw - ext4 /dev/sda1 rw", "", node.UntilContainerRemoval},
 		{"/pods/1/volumes/kubernetes.io~empty-dir/data /data rw - xfs /dev/sda1 rw", "", node.UntilPodRemoval},
 	} {
 		root := fstest.MapFS{"proc/self/mountinfo": {Data: []byte("70 1 0:4 / /run rw - tmpfs tmpfs rw\n7 1 0:5 " + c.mount)}}

@@ -41,7 +41,7 @@ func TestAContainerLimitsTheMemory(t *testing.T) {
 			"sys/fs/cgroup/a.slice/b.service/memory.high": file("max"),
 			"sys/fs/cgroup/a.slice/memory.high":           file("250")}, 250},
 		"of an ECS task": {fstest.MapFS{"sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712"),
-			"sys/fs/cgroup/memory/memory.stat": file("cache 5\nhierarchical_memory_limit 700\nhierarchical_memsw_limit 9")}, 700},
+			"sys/fs/cgroup/memory/memory.stat": file("hierarchical_memory_limit 700\nhierarchical_memsw_limit 9")}, 700},
 	} {
 		require.Equal(t, test.want, memoryWithin(1000, test.files), name)
 	}

@@ -163,6 +163,9 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		if service.Level() >= feature.Cells { // earlier versions do not know it
 			vitals.Busy = busy.Percent()
 		}
+		if service.Level() >= feature.BootIDs {
+			vitals.BootID = p.host.BootID
+		}
 		var clockMs int64
 		if service.Level() >= feature.HeartbeatClocks {
 			clockMs = p.host.Clock.Now().UnixMilli()

@@ -18,6 +18,7 @@ import (
 	"chasqui/metadata/placement"
 	"chasqui/metadata/server"
 	"chasqui/node"
+	"chasqui/node/hoststatus"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -174,7 +175,13 @@ func (c *MetadataCommand) start(g *cli.Global, p *role) error {
 		return err
 	}
 	cfg.PeerProcesses = groups.PeerProcesses
-	cfg.Started, cfg.Vitals, cfg.PeerLevels = p.started, vitalsOf(groups), p.client.Supports
+	cfg.Started, cfg.PeerLevels = p.started, p.client.Supports
+	readVitals := vitalsOf(groups)
+	cfg.Vitals = func() hoststatus.Vitals {
+		vitals := readVitals()
+		vitals.BootID = p.host.BootID // at any level, because the status is encoded for its reader
+		return vitals
+	}
 	cfg.RaiseAfter, cfg.HoldLevel, cfg.FoundLevel = c.RaiseAfter, c.HoldLevel, c.FoundLevel
 	cfg.MigrateEvery = c.MigrateEvery
 	if c.cell == "" {

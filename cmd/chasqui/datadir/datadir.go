@@ -31,6 +31,7 @@ func Claim(host node.Host, role, id, data string, spaceBytes int64) (*identity.F
 	var foreign *identity.ForeignError
 	switch {
 	case err == nil:
+		reportLifetime(host, id)
 		return folder, nil
 	case errors.As(err, &foreign):
 		return nil, Foreign(data, foreign)

@@ -19,7 +19,9 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/hoststatus"
 	"chasqui/node/level"
+	"chasqui/node/localcluster"
 	"chasqui/node/replicas"
 )
 
@@ -34,7 +36,8 @@ func checked(change func(*survey)) (checks map[string]Check, exit error) {
 	for _, id := range []string{"a", "b", "c"} {
 		s.Hosts = append(s.Hosts, hostReport{ID: id, Answers: true})
 		s.status.Backends = append(s.status.Backends, metadata.BackendStatus{Registration: metadata.RegistrationAccepted,
-			Host: catalog.Host{ID: id, Zone: "zone-" + id, Address: id + ":1"}})
+			Host:   catalog.Host{ID: id, Zone: "zone-" + id, Address: id + ":1"},
+			Vitals: hoststatus.Vitals{Level: level.Newest, JournalBytes: 1, BootID: id}})
 		s.status.Edge = append(s.status.Edge, metadata.EdgeView{EdgeInfo: metadata.EdgeInfo{Role: "frontend", ID: id}})
 		slot.Replicas = append(slot.Replicas,
 			metadata.ReplicaStatus{HostID: id, Reported: true, Group: replicas.Status{HostID: id}})
@@ -93,7 +96,31 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"health", toDo, "host-down (b)", finds(health.HostDown)},
 		{"health", fine, "", finds(health.ClientDenied)},
 		{"copies", toDo, "c is not responding", func(s *survey) { s.Hosts[2].Answers = false }},
-		{"copies", toDo, "share the machine a", func(s *survey) { s.status.Backends[1].Host.Address = "a:2" }},
+		{"health", toDo, "writes-lost", finds(health.WritesLost)},
+		{"health", toDo, "host-restarts", finds(health.HostRestarts)},
+		{"health", fine, "", func(s *survey) {
+			s.flags.Skip = []string{"disks"}
+			finds(health.DataVolatile)(s)
+		}},
+		{"copies", toDo, "it runs a, b", func(s *survey) { s.status.Backends[1].Host.Address = "a:2" }},
+		{"copies", toDo, "it runs a, b", func(s *survey) { s.status.Backends[1].Vitals.BootID = "a" }},
+		{"copies", toDo, "share the machine ::1", func(s *survey) {
+			s.status.Backends[0].Host.Address, s.status.Backends[1].Vitals.BootID = "[::1]:1", "a"
+		}},
+		{"copies", toDo, "all frontends share", func(s *survey) {
+			for i := range s.status.Edge {
+				s.status.Edge[i].Vitals.BootID = "a"
+			}
+		}},
+		{"copies", notSeen, "unknown whether c", func(s *survey) { s.status.Backends[2].Vitals.BootID = "" }},
+		{"copies", notSeen, "earlier", func(s *survey) { s.status.Backends[2].Vitals.BootID, s.Level = "", 12 }},
+		{"zones", toDo, "share the machine a", func(s *survey) { s.status.Backends[1].Vitals.BootID = "a" }},
+		{"disks", notSeen, "report this: c", func(s *survey) { s.status.Backends[2].Vitals.Level = 12 }},
+		{"clocks", notSeen, "a single machine", func(s *survey) {
+			for i := range s.hosts {
+				s.hosts[i].bootID = "a"
+			}
+		}},
 		{"copies", toDo, "only a serves", func(s *survey) { s.status.Edge = s.status.Edge[:1] }},
 		{"zones", toDo, "zone-a would stop", func(s *survey) { s.status.Backends[1].Host.Zone = "zone-a" }},
 		{"zones", toDo, "of b is unknown", func(s *survey) { s.status.Backends[1].Host.Zone = "local" }},
@@ -176,4 +203,10 @@ func TestAHostWithoutAnAnswerIsNeverFine(t *testing.T) {
 			assert.Contains(t, checks[name].Text, err.Error())
 		}
 	}
+}
+
+func TestAForgottenFrontendIsStillSurveyed(t *testing.T) {
+	r := newReport(time.Now(), []hostReport{{ID: "a", Role: localcluster.AllRoles}})
+	r.status = &metadata.Status{}
+	require.True(t, r.hostsToSurvey()[0].isFrontend)
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ var checklist = []struct {
 	codes []health.Code
 }{
 	{"health", (*survey).checkHealth, nil},
-	{"copies", (*survey).checkCopies, []health.Code{health.AloneOutdated}},
+	{"copies", (*survey).checkCopies, []health.Code{health.AloneOutdated, health.MachineShared}},
 	{"zones", (*survey).checkZones, nil},
 	{"tls", (*survey).checkTLS, []health.Code{health.CertificateEnded, health.CertificateEnds, health.CertificateRefused}},
 	{"access", (*survey).checkAccess, nil},
@@ -33,13 +34,13 @@ var checklist = []struct {
 	{"backups", (*survey).checkBackups, []health.Code{health.BackupFails, health.BackupLost, health.BackupSameDisk}},
 	{"disks", (*survey).checkDisks,
 		[]health.Code{health.DiskFull, health.DiskLow, health.SyncSlow, health.ReadsFail, health.SnapshotFails,
-			health.FilesLost}},
+			health.FilesLost, health.DataVolatile}},
 	{"clocks", (*survey).checkClocks, []health.Code{health.ClockOffset, health.TimeAhead, health.ExpiryPostponed}},
 	{"open-files", (*survey).checkOpenFiles, []health.Code{health.ConnectionsFull, health.ConnectionsLow}},
 	{"dead-letters", (*survey).checkDeadLetters, []health.Code{health.TopicLost}},
 	{"alerts", (*survey).checkAlerts, nil},
 	{"size", byHand("run chasqui bench with messages like yours, and see docs/sizing.md"),
-		[]health.Code{health.MemoryFull, health.MemoryLow, health.CellsFull}},
+		[]health.Code{health.MemoryFull, health.MemoryLow, health.CellsFull, health.CapNear, health.CapReached}},
 	{"ports", byHand("allow only your own network to reach the --cluster and --admin ports"), nil},
 	{"consumers", byHand("run your consumers' tests with chasqui exam"), nil},
 	{"failures", byHand("kill a machine under load, restart all machines one at a time, and restore a backup"), nil},
@@ -123,26 +124,34 @@ func (s *survey) checkHealth() Check {
 	if check, found := s.finding(health.Code.Unhealthy); found {
 		return check
 	}
-	return good("the cluster is healthy")
+	// These leave the exit code of "chasqui status" at 0, and belong to no other check.
+	others := []health.Code{health.WritesLost, health.CatalogRewound, health.HostRestarts}
+	if check, found := s.finding(func(code health.Code) bool { return slices.Contains(others, code) }); found {
+		return check
+	}
+	return good("all hosts are healthy; chasqui status also examines the queues and their clients")
 }
 
 func (s *survey) checkCopies() Check {
+	isLastFrontend := func(h hostReport) bool { return s.status.IsLastFrontend(h.ID) }
 	switch text := "the cluster " + s.Survives.Text; {
 	case !s.Survives.Host && !s.Healthy:
 		return todo(text, "Fix what chasqui status reports.")
 	case !s.Survives.Host || s.status.SharedMachine() != "":
 		return todo(text, "Use three machines (docs/cluster.md), or rely on backups and add --skip copies.")
-	case len(s.frontends()) == 0 || slices.ContainsFunc(s.Hosts, func(h hostReport) bool {
-		return s.status.IsLastFrontend(h.ID)
-	}):
+	case len(s.frontends()) == 0 || s.status.FrontendsShareMachine() || slices.ContainsFunc(s.Hosts, isLastFrontend):
 		return todo(text, "Run frontends on at least two machines.")
+	case !s.Survives.Machine && s.Level < feature.BootIDs:
+		return unanswered(hostsetup.ErrEarlierVersion)
+	case !s.Survives.Machine:
+		return unseen(text, "Make sure that each host has a machine of its own.")
 	}
-	return good("the cluster survives the loss of any one machine")
+	return good("the cluster survives the loss of any one machine; virtual machines must be on separate servers")
 }
 
 func (s *survey) checkZones() Check {
 	if len(s.zones()) < 2 {
-		return good("the hosts are all in one data center, so keep the backups at another site")
+		return good("--zone names no second data center, so keep the backups at another site")
 	}
 	if check, found := s.finding(func(code health.Code) bool { return code == health.LayoutUnsafe }); found {
 		return check
@@ -152,6 +161,9 @@ func (s *survey) checkZones() Check {
 	}
 	if !s.Survives.Zone {
 		return todo("the cluster "+s.Survives.Text, "Fix what chasqui status reports, and give each host its --zone.")
+	}
+	if s.status.SharedMachine() != "" {
+		return todo("the cluster "+s.Survives.Text, "Give each host the --zone in which its machine really is.")
 	}
 	for zone, ids := range s.zones() { // at most one zone has all frontends
 		if all := s.frontends(); len(all) > 0 && !slices.ContainsFunc(all, func(h surveyedHost) bool {
@@ -182,7 +194,7 @@ func (s *survey) checkTLS() Check {
 }
 
 func (s *survey) checkAccess() Check {
-	check := bySetup(s.frontends(), good("requests need a key, and no application has used a root key in the last hour"),
+	check := bySetup(s.frontends(), good("requests need a key, and the hosts have seen no root key in the last hour"),
 		func(h *surveyedHost) Check {
 			return todoIf(!h.NeedsKey, "any access key is accepted", "Give each application a key, and then set --auth on.")
 		})
@@ -214,7 +226,11 @@ func (s *survey) checkDisks() Check {
 		slowest = max(slowest, s.hosts[i].MeanSync)
 	}
 	text := fmt.Sprintf("fsyncs take up to %.1f ms on average", slowest.Seconds()*1000)
+	unexamined := s.hostsWithUnexaminedDisks()
 	return bySetup(s.hosts, good("all disks have free space, and "+text), func(h *surveyedHost) Check {
+		if h.MeanSync <= meanSyncMax && slices.Contains(unexamined, h.id) {
+			return unanswered(hostsetup.ErrEarlierVersion)
+		}
 		return todoIf(h.MeanSync > meanSyncMax, text, "Use local SSDs: every acknowledged message waits for an fsync.")
 	})
 }
@@ -227,7 +243,7 @@ func (s *survey) checkClocks() Check {
 	var most time.Duration
 	for _, a := range answered {
 		machine, _, _ := net.SplitHostPort(a.address) // the address has worked
-		machines[machine] = true
+		machines[cmp.Or(a.bootID, machine)] = true
 		for _, b := range answered {
 			if least := a.Now.Sub(a.answered) - b.Now.Sub(b.asked); least > clockDifferenceMax {
 				return todo(fmt.Sprintf("the clock of %s is %v ahead of the clock of %s", a.id,

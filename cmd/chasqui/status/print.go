@@ -64,6 +64,9 @@ func (r *Report) summary(paint painter) string {
 	if r.Survives != nil {
 		text += "it " + r.Survives.Text + "\n"
 	}
+	for _, what := range r.NotExamined {
+		text += "not examined: " + what + "\n"
+	}
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"
 	}
@@ -119,7 +122,11 @@ func (r *Report) tables(size tableSize) string {
 			admin := cmp.Or(cli.LocalAddress(h.Admin), "-")
 			where = fmt.Sprintf("%s\t%s\t%s\t", cli.LocalAddress(h.Address), admin, showPID(h.PID))
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s%s\t%s%s\n", h.Role, h.ID, where, healthy(h.Healthy), disk, h.Detail)
+		state := healthy(h.Healthy)
+		if h.Healthy && h.stopped {
+			state = "stopped"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s%s\t%s%s\n", h.Role, h.ID, where, state, disk, h.Detail)
 	}
 	if len(r.Metadata) > 0 {
 		fmt.Fprintln(table, "\nMETADATA\tROLE\tTERM\tLAST\tCOMMIT\tAPPLIED")

@@ -38,7 +38,8 @@ type Command struct {
 // Help is shown by chasqui status --help.
 func (*Command) Help() string {
 	return `Shows each problem, how long it has lasted, and what to do. The exit code is 1 if the cluster is unhealthy.
-Notices about clients and subscribers do not change it. With -o json, each problem has a code for scripts and alerts.
+Notices about clients and subscribers do not change it. Neither do problems with the setup, such as data in memory, so
+the command can be a container's health check. With -o json, each problem has a code for scripts and alerts.
 
 Neither queues that need attention ("attention" in JSON) nor the age of the last backup ("backup") change the exit code.
 The age is that of the newest backup that any machine could restore, and "backup_destinations" has each machine's

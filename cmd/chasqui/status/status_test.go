@@ -255,7 +255,8 @@ func TestAHostThatHasJustFailedIsNoCopy(t *testing.T) {
 		slot.Replicas = append(slot.Replicas, metadata.ReplicaStatus{HostID: its.HostID, Reported: true, Group: its})
 	}
 	for answers, want := range map[bool]string{
-		true:  "survives the loss of any one machine; no frontend responds",
+		true: "survives the loss of any one host; it is unknown whether a shares a machine with other hosts; " +
+			"no frontend responds",
 		false: "would not survive the loss of a: slot-0 would lose its quorum without it: c is not responding",
 	} {
 		r := newReport(time.Now(), []hostReport{{ID: "c", Answers: answers}})
@@ -263,4 +264,22 @@ func TestAHostThatHasJustFailedIsNoCopy(t *testing.T) {
 		r.conclude()
 		require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nit "+want+"\n")
 	}
+}
+
+// The health check of the Compose files is a plain "chasqui status".
+func TestVolatileDataIsAProblemOfAHealthyCluster(t *testing.T) {
+	volatile := hoststatus.Problems{{Code: health.DataVolatile, Subject: "backend-1", Text: "in memory"}}
+	r := testReport(metadata.Status{}, map[string]hoststatus.Status{"backend-1": {Healthy: true, Problems: volatile}})
+	require.Equal(t, "One problem with the setup", r.Verdict)
+	require.Contains(t, r.problems(cli.Painter(io.Discard)), "WARNING data-volatile: backend-1")
+	require.True(t, r.Healthy)
+}
+
+func TestWhatWasNotExaminedIsNotCalledHealthy(t *testing.T) {
+	r := newReport(time.Now(), []hostReport{{ID: "old", Healthy: true, FreeBytes: new(int64), level: 12}})
+	r.addEdge(metadata.EdgeViews{{EdgeInfo: metadata.EdgeInfo{ID: "drained", Draining: true}, AgeMs: 60_000}})
+	r.conclude()
+	require.True(t, r.Healthy)
+	require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nnot examined: whether a restart keeps the data of old ")
+	require.Regexp(t, "drained +stopped", r.tables(leastTables))
 }

@@ -57,6 +57,7 @@ type listing struct {
 type surveyedHost struct {
 	id, role, address string
 	isFrontend        bool
+	bootID            string // "" if it is unknown
 	// Setup is empty if err is set. The host has read its clock between asked and answered.
 	hostsetup.Setup
 	err             error
@@ -156,7 +157,9 @@ func isBelow(file, folder string) bool {
 // hostsToSurvey returns all hosts, also those that "chasqui status" knows only by their heartbeats.
 func (r *Report) hostsToSurvey() (hosts []surveyedHost) {
 	for _, line := range r.Hosts {
-		h := surveyedHost{id: line.ID, role: line.Role, address: line.RPC, isFrontend: line.Role == localcluster.Frontend}
+		h := surveyedHost{id: line.ID, role: line.Role, address: line.RPC, bootID: line.bootID}
+		// The metadata hosts forget a silent frontend, which must not make its settings look examined.
+		h.isFrontend = line.Role == localcluster.Frontend || (line.Role == localcluster.AllRoles && !line.Answers)
 		for i := range r.status.Edge {
 			if e := &r.status.Edge[i]; e.ID == h.id {
 				h.address, h.isFrontend = cmp.Or(h.address, e.Control), h.isFrontend || e.Role == metadata.RoleFrontend

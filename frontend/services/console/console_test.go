@@ -452,7 +452,8 @@ func TestOldNumbersAreNotShown(t *testing.T) {
 	found, err := c.overview(&pageRequest{r: httptest.NewRequest(http.MethodGet, "/", nil),
 		session: &session{principal: owner}, now: now})
 	require.NoError(t, err)
-	require.Equal(t, &overviewView{Now: now.UnixMilli(), Verdict: verdictView{Text: "All is well"},
+	verdict := verdictView{Text: "The queues have not been examined yet"}
+	require.Equal(t, &overviewView{Now: now.UnixMilli(), Verdict: verdict,
 		Problems: []problemView{}, Missing: errCounting.Message}, found)
 }
 

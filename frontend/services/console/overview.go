@@ -95,6 +95,9 @@ func (c *Console) overview(q *pageRequest) (any, error) {
 	if acute := verdict.Concern(); acute != nil { // the list of concerns has the whole sentence
 		view.Verdict = verdictView{Text: acute.Queue + " is " + acute.Label(), Severity: verdict.Severity}
 	}
+	if verdict.Kind == diagnosis.AllWell && view.numbers == nil {
+		view.Verdict.Text = "The queues have not been examined yet"
+	}
 	view.Problems = problemViews(d.Incidents())
 	return view, nil
 }
