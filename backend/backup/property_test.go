@@ -323,6 +323,9 @@ func (p *twins) consume(c *cluster, names []string, answers document) {
 // ofThisPublish are the parts of an envelope that differ between two publishes.
 var ofThisPublish = regexp.MustCompile(`"(MessageId|Timestamp|Signature|SequenceNumber)" ?: ?"[^"]*"`)
 
+// sequenceBase is the part of a number in an envelope to which a restore adds its time, in whole milliseconds.
+var sequenceBase = regexp.MustCompile(`"SequenceNumber":"\d{14}`)
+
 // comparable returns messages in an order that their queue promises, without what may differ.
 func (p *twins) comparable(name string, messages []message) []message {
 	leaderless := cmp.Or(p.given[name]["ChasquiReplication"], catalog.ReplicateLeader) != catalog.ReplicateLeader
@@ -330,6 +333,7 @@ func (p *twins) comparable(name string, messages []message) []message {
 		m := &messages[i]
 		m.ReceiptHandle = ""
 		delete(m.Attributes, "SequenceNumber")
+		m.Body = sequenceBase.ReplaceAllString(m.Body, `"SequenceNumber":"`)
 		delete(m.Attributes, "ApproximateFirstReceiveTimestamp")          // the clusters are asked one after the other
 		if leaderless || m.Attributes["DeadLetterQueueSourceArn"] != "" { // their new retention counts from this time
 			delete(m.Attributes, "SentTimestamp")
