@@ -44,6 +44,13 @@ func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error 
 	return nil
 }
 
+// ChangeBackupPassphrase replaces the record of the passphrase. The zero value stands for none. The error is
+// ErrConflict if from is no longer the current record. Other errors: as for NoteBackup.
+func (c *Client) ChangeBackupPassphrase(ctx context.Context, from, to catalog.BackupPassphrase) error {
+	change := catalog.PassphraseChange{From: from, To: to}
+	return c.NoteBackup(ctx, catalog.BackupNote{Step: catalog.PassphraseChanged, Passphrase: change})
+}
+
 // ImportQueue recreates a queue from a backup, and returns the new record. The parameter saved is the queue's record in
 // the backup. Clients cannot use the queue before FinishImport. Errors: as for CreateQueue.
 func (c *Client) ImportQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {

@@ -7,12 +7,13 @@
 // message's position in the file is its move number. So a repeated restore stores nothing twice. A queue opens for
 // clients when it has all its messages (metadata/catalog/backup_import.go).
 //
-//	manifest.json     what belongs to the backup, with sizes, SHA-256 and a signature; written last
+//	manifest.json     what belongs to the backup, with sizes, SHA-256, the keyring and a signature; written last
 //	ID-queues         records of queues, topics, subscriptions, identities and data keys
 //	ID-slot-0 ...     the messages of a slot
 //	ID-log-7-0 ...    the messages that a partition of a log keeps
 //
-// A directory without a manifest is not a backup. Messages and secrets are encrypted, and the keyring is not included.
+// A directory without a manifest is not a backup. Messages and secrets are encrypted. The keyring is included only
+// if there is a passphrase that encrypts it (keyring.go).
 //
 // Reading order: take.go, save.go and gaps.go make a backup, survey.go reads it, and restore.go, queues.go, fill.go,
 // lane.go and logs.go restore it. manifest.go, catalog.go, keys.go and store.go have the format, and earlier.go the

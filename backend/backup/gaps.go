@@ -70,7 +70,7 @@ func (t *taking) noteGap(id queue.PartitionID, messages int) {
 	m, name := &t.manifest, shown(t.byID[id.Queue])
 	at, found := slices.BinarySearchFunc(m.Gaps, name, func(g Gap, name string) int { return cmp.Compare(g.Queue, name) })
 	if !found {
-		m.Format, m.Gaps = format, slices.Insert(m.Gaps, at, Gap{Queue: name})
+		m.Format, m.Gaps = formatWithGaps, slices.Insert(m.Gaps, at, Gap{Queue: name})
 	}
 	m.Gaps[at].Messages += messages
 }

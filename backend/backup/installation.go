@@ -40,6 +40,8 @@ type Installation struct {
 	// Fingerprints identifies the keys of the keyring that a new backup needs. hasSigned reports whether one of Keys has
 	// signed the backup. If Fingerprints is nil, the catalog does not learn these keys.
 	Fingerprints func(ctx context.Context, backup uint64, hasSigned func(key []byte) bool) ([]byte, error)
+	// ExportKeyring returns the keyring that has given a new backup its key, encrypted with a passphrase.
+	ExportKeyring func(ctx context.Context, passphrase catalog.BackupPassphrase, backup uint64, key []byte) ([]byte, error)
 	// Opens returns an error if the frontends cannot decrypt a data key.
 	Opens func(ctx context.Context, key *catalog.DataKey) error
 }
@@ -129,7 +131,7 @@ const (
 // isRefusal reports whether an error is permanent, so that a retry would fail too.
 func isRefusal(err error) bool {
 	for _, refusal := range []error{
-		errFull,
+		errFull, ErrWrongPassphrase,
 		errDeleted, partitions.ErrReplaced, partitions.ErrInvalid, metadata.ErrNoSuchQueue, metadata.ErrQueueExists,
 		metadata.ErrInvalidAttribute, metadata.ErrInvalidRequest, metadata.ErrLimitReached, metadata.ErrConflict,
 	} {
@@ -166,8 +168,13 @@ func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
 		in.Say("warning: chasqui check cannot verify a copy of the keyring against this backup: " + err.Error())
 	}
 	return in.persist(ctx, silenceMax, func(ctx context.Context) error {
-		return in.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID,
-			AgeMs: max(0, node.Since(in.Host.Clock, m.Began).Milliseconds()), Fingerprints: fingerprints})
+		note, err := in.noteOfMade(ctx, m)
+		if err != nil {
+			return err
+		}
+		note.AgeMs = max(0, node.Since(in.Host.Clock, m.Began).Milliseconds())
+		note.Fingerprints = fingerprints
+		return in.Catalog.NoteBackup(ctx, note)
 	})
 }
 

@@ -16,7 +16,8 @@ type key []byte
 
 // ErrNotAuthentic means that no key of the keyring has signed the manifest.
 var ErrNotAuthentic = errors.New("this backup's signature does not match the keyring. " +
-	"Either the backup was modified, or it needs the keyring that was in use when it was made (chasqui keyring import)")
+	"Either the backup was modified, or it needs its --passphrase, or the keyring that was in use when it was made " +
+	"(chasqui keyring import)")
 
 func (k key) derive(purpose string, text []byte) []byte {
 	mac := hmac.New(sha256.New, k)

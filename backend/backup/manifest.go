@@ -18,7 +18,10 @@ const (
 	// format is the newest version of the files. Earlier levels get the earlier ones: the second has no identities
 	// and no signature, and the first has neither logs nor queues without a leader.
 	// The third has no gaps. A backup without gaps still gets it, so that earlier releases can restore the backup.
-	format = 4
+	// The fifth has a keyring, and only backups with one get it.
+	format            = formatWithKeyring
+	formatWithGaps    = 4
+	formatWithKeyring = 5
 	// manifestBytesMax bounds the manifest.
 	manifestBytesMax = 1 << 30
 )
@@ -47,6 +50,8 @@ type Manifest struct {
 	Logs    []Log  `json:"logs,omitempty"`
 	// Arrived has, for each partition with moves in flight, the latest move that has reached its target.
 	Arrived []Arrived `json:"arrived,omitempty"`
+	// Keyring is the keyring, encrypted with the operator's passphrase; see keyring.go. It is "" without a passphrase.
+	Keyring string `json:"keyring,omitempty"`
 	// Signature authenticates all other fields, and so all files; see keys.go. It is "" without a keyring.
 	Signature string `json:"signature,omitempty"`
 }

@@ -37,6 +37,9 @@ type RestoreOptions struct {
 	// CheckSettings may refuse the restore before any change. It is for settings that only frontends can read, and gets
 	// the installation's level and the records to restore. It may be nil.
 	CheckSettings func(level int, queues []*catalog.Queue, identities []*catalog.Identity) error
+	// Rewrap may change the ciphertexts in the backup's records, so that the frontends can decrypt them, or refuse the
+	// restore before any change. It must give the same result when the restore is resumed. It may be nil.
+	Rewrap func(ctx context.Context, dataKeys []*catalog.DataKey, identities []*catalog.Identity) error
 }
 
 // RestoreResult describes the outcome of a restore.
@@ -155,6 +158,9 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 		return err
 	}
 	if err := r.checkWithoutImports(); err != nil {
+		return err
+	}
+	if err := r.rewrap(ctx); err != nil {
 		return err
 	}
 	if err := r.checkSettings(); err != nil {

@@ -149,6 +149,9 @@ func (t *taking) run(ctx context.Context) error {
 	slices.SortFunc(t.manifest.Logs, func(a, b Log) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Partition, b.Partition))
 	})
+	if err := t.addKeyring(ctx); err != nil {
+		return err
+	}
 	if t.manifest.Signature, err = t.key.sign(t.manifest); err != nil {
 		return err
 	}

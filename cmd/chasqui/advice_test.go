@@ -65,6 +65,7 @@ var drills = map[string]func(*drill){
 	"messages-locked":       keyringWrong,
 	"messages-locked keys":  keysLost,
 	"keyring-file-lost":     keyringDeleted,
+	"keyring-not-copied":    passphraseMissing,
 	"replica-missing lost":  diskLost,
 	"restore-unfinished":    restoreUnfinished,
 	"backup-fails":          backupFails,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -143,8 +144,8 @@ func TestAKeyringIsRotated(t *testing.T) {
 	restart()
 	after, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Len(t, after, len(before))
-	require.NotEqual(t, before, after)
+	oldKey := strings.Fields(string(before))[3]
+	require.Regexp(t, `^chasqui keyring 1\n\S+\nretired `+regexp.QuoteMeta(oldKey)+`\n$`, string(after))
 	require.ElementsMatch(t, []string{"first", "second"}, s.receive(2))
 	s.stop()
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend/encryption"
 	"chasqui/node/identity"
@@ -18,14 +19,16 @@ type keyringCommand struct {
 	Create keyringCreateCommand `cmd:"" help:"Create a keyring with a new key."`
 
 	accounts.KeyringCommands `embed:""`
+
+	Import commands.KeyringImportCommand `cmd:"" help:"Restore a keyring from an exported copy or a backup."`
 }
 
 // Help is shown by chasqui keyring --help.
 func (*keyringCommand) Help() string {
 	return `Frontends use the keyring to encrypt messages and the secrets of access keys before other hosts store them.
-All frontends of a cluster share the same keyring, and no other host needs it. Keep a copy in a safe place: without the
-keyring, all messages are lost and all access keys must be recreated. "chasqui dev" and "chasqui up" create their own
-keyring.
+All frontends of a cluster share the same keyring, and no other host needs it. Without the keyring, all messages are
+lost and all access keys must be recreated, so let backups carry it (set-passphrase), or export it. "chasqui serve",
+"chasqui dev" and "chasqui up" create their own keyring.
 
 Example:
 

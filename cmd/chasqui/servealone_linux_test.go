@@ -46,7 +46,7 @@ func TestOneMachineSurvivesANewHostName(t *testing.T) {
 		}))
 	}
 	start("first.invalid", "")
-	require.Contains(t, s.said(name), "keyring export")
+	require.Contains(t, s.said(name), "keyring set-passphrase")
 	s.on(name, "key create --root")
 	runCommand(t, "queue create orders"+contexts)
 	runCommand(t, "msg send orders kept"+contexts)

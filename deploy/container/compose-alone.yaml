@@ -5,9 +5,9 @@
 #     docker compose up --wait
 #     docker compose exec chasqui chasqui key create --root
 #
-# No backup can be restored without the keyring, so keep a copy on another machine:
+# No backup can be restored without the keyring. With a passphrase, which you keep elsewhere, each backup carries it:
 #
-#     docker compose exec -T chasqui chasqui keyring export /data/keyring - --passphrase - < passphrase.txt > keyring-copy
+#     docker compose exec -T chasqui chasqui keyring set-passphrase /data/keyring --passphrase - < passphrase.txt
 # The names of the volumes begin with this name, so two directories with the same name would share their data.
 name: >-
   ${COMPOSE_PROJECT_NAME:?set it in the file .env. To keep the volumes of an earlier version of this Compose file,

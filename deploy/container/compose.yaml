@@ -6,9 +6,9 @@
 #     docker compose up --wait
 #     docker compose exec a chasqui key create --root
 #
-# No backup can be restored without the keyring, so keep a copy on another machine:
+# No backup can be restored without the keyring. With a passphrase, which you keep elsewhere, each backup carries it:
 #
-#     docker compose exec -T a chasqui keyring export /data/keyring - --passphrase - < passphrase.txt > keyring-copy
+#     docker compose exec -T a chasqui keyring set-passphrase /data/keyring --passphrase - < passphrase.txt
 # The names of the volumes begin with this name, so two directories with the same name would share their data.
 name: >-
   ${COMPOSE_PROJECT_NAME:?set it in the file .env. To keep the volumes of an earlier version of this Compose file,

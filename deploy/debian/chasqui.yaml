@@ -20,7 +20,7 @@ serve:
   # The token from "chasqui host invite --found", the same on all of them. It can be removed when the cluster is ready.
   #join: TOKEN
 
-  # To restore a backup: the keyring of the lost cluster, before the first start.
+  # To restore a backup that has no passphrase: the keyring of the lost cluster, before the first start.
   #keyring: /etc/chasqui/old-keyring
 
 # A single role: systemctl enable --now chasqui@backend

@@ -32,6 +32,9 @@ func (u *dockerUser) startCompose(file, service string) *client {
 func (u *dockerUser) loseAndRestore(c *client, service string, volumes ...string) {
 	u.t.Helper()
 	chasqui := "docker compose exec " + service + " chasqui "
+	// The header of an earlier release's file sets no passphrase.
+	u.run("docker compose exec -T " + service + " chasqui keyring set-passphrase /data/keyring --passphrase - " +
+		"< passphrase.txt")
 	u.awaitBackup(chasqui)
 	u.run("docker compose down --timeout 30")
 	for _, volume := range volumes {
@@ -39,8 +42,8 @@ func (u *dockerUser) loseAndRestore(c *client, service string, volumes ...string
 	}
 	// The next scheduled backup must not begin during the restore.
 	u.write(".env", strings.ReplaceAll(read(u.t, filepath.Join(u.dir, ".env")), "EVERY=15s", "EVERY=1d"))
-	forService := strings.NewReplacer(`:ro" chasqui `, `:ro" `+service+" ", "exec chasqui ", "exec "+service+" ")
-	for _, command := range commandsAfter(u.t, read(u.t, containersPage), "To restore a backup, put the keyring") {
+	forService := strings.NewReplacer("exec -T chasqui ", "exec -T "+service+" ")
+	for _, command := range commandsAfter(u.t, read(u.t, containersPage), "To restore a backup, start with") {
 		u.run(forService.Replace(command))
 	}
 	u.requireRestored(chasqui)

@@ -131,7 +131,7 @@ func TestDockerRunsOneMachineWithoutACommand(t *testing.T) {
 	printed := u.follow("When `docker logs queues` says")
 	u.requireConsole(printed)
 	require.Equal(t, "http://127.0.0.1:9324", exported(t, printed, "AWS_ENDPOINT_URL_SQS"))
-	u.follow("**Copy the keyring to another machine,**")
+	u.follow("**Give the backups")
 	requireKeyRejected(t, u.endpoint("9324"), anyKey)
 
 	c := newClient(t, u.endpoint("9324"), keyIn(t, printed), "hello")

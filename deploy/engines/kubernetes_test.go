@@ -162,7 +162,7 @@ func TestKubernetesGrowsOnePodAndRestoresItsBackup(t *testing.T) {
 	commands := installCommands(t)
 	commands[0] = strings.Replace(commands[0], token, "--set replicas=1", 1)
 	c := u.install(commands)
-	u.follow("**Copy the keyring,**")
+	u.follow("**Give the backups")
 	_, err := u.try("helm upgrade queues chasqui-chart-VERSION.tgz --reuse-values --set replicas=3 " + token)
 	require.ErrorContains(t, err, "began with one pod")
 
@@ -180,7 +180,7 @@ func TestKubernetesGrowsOnePodAndRestoresItsBackup(t *testing.T) {
 	u.awaitBackup(inPod)
 	u.uninstall()
 	u.values = backups + " --set queues.orders.delay=0s" // which must not keep the backup out
-	u.follow("into a new installation, with the keyring")
+	u.follow("into a new installation. Pass")
 	u.requireRestored(inPod)
 	c.receiveAll()
 }

@@ -22,9 +22,9 @@ import (
 const MethodBackup rpc.Method = 129
 
 // BackupKeys returns the keys that may have signed a backup and encrypted its secrets. A new backup uses the first one.
-// They decrypt no message, and nothing of another backup.
+// They decrypt no message, and nothing of another backup. Those of retired keys come last.
 func (k *Keyring) BackupKeys(backup uint64) [][]byte {
-	return k.Derive(fmt.Sprintf("backup %d", backup))
+	return k.forRestores().Derive(fmt.Sprintf("backup %d", backup))
 }
 
 // ServeBackups makes a frontend's RPC server answer MethodBackup. The keyring may be nil. Otherwise wrong reports
@@ -168,11 +168,12 @@ func proveKeyring(ctx context.Context, client caller, address string, backup uin
 	return err
 }
 
-// CheckDataKey returns ErrCannotDecrypt if a keyring has wrapped a data key, and this one cannot unwrap it.
+// CheckDataKey returns ErrCannotDecrypt if a keyring has wrapped a data key, and not even a retired key of
+// this one can unwrap it.
 func (k *Keyring) CheckDataKey(record *catalog.DataKey) error {
 	if record.KMS != "" {
 		return nil
 	}
-	_, err := k.decrypt(record.Wrapped, dataKeyAAD(record))
+	_, err := k.forRestores().decrypt(record.Wrapped, dataKeyAAD(record))
 	return err
 }

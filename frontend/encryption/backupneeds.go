@@ -13,7 +13,7 @@ import (
 )
 
 // MethodNeeded is the RPC method of a frontend that says which keys a new backup needs. The request has the id of the
-// backup. The response has an entry for each key of the keyring:
+// backup. The response has an entry for each key in use:
 //
 //	the key of the backup (BackupKeys) 32 | fingerprint 32 | 1 if the catalog needs the key, else 0
 const MethodNeeded rpc.Method = 124
@@ -46,7 +46,7 @@ func (k *Keyring) describeNeeded(ctx context.Context, c Catalog, backup uint64) 
 			return nil, err
 		}
 	}
-	for i, backupKey := range k.BackupKeys(backup) {
+	for i, backupKey := range k.BackupKeys(backup)[:len(k.keys)] {
 		var needed byte
 		if inUse[i] {
 			needed = 1
@@ -102,10 +102,11 @@ func parseNeeded(response []byte, hasSigned func(backupKey []byte) bool) (finger
 	return fingerprints, nil
 }
 
-// HasAll reports whether the keyring has all keys of a result of FetchNeeded.
+// HasAll reports whether the keyring has all keys of a result of FetchNeeded. Retired keys count.
 func (k *Keyring) HasAll(fingerprints []byte) bool {
+	all := k.forRestores()
 	for one := range slices.Chunk(fingerprints, sha256.Size) {
-		if k.use(one) == NotKnown {
+		if all.use(one) == NotKnown {
 			return false
 		}
 	}

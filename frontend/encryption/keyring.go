@@ -17,12 +17,15 @@ import (
 
 const (
 	// fileHead is the first line of a keyring's file. Each further line is a key in base64. nextMark is before the last
-	// key if that is the next one (rotate.go).
+	// key if that is the next one (rotate.go). Lines with retiredMark follow these keys, the latest first.
 	fileHead     = "chasqui keyring 1"
 	nextMark     = "next "
-	fileBytesMax = 4 << 10
-	// keysMax is the largest number of keys. Two are enough to replace one key by another.
+	retiredMark  = "retired "
+	fileBytesMax = 64 << 10
+	// keysMax is the largest number of keys in use. Two are enough to replace one key by another.
 	keysMax = 16
+	// retiredMax is the largest number of retired keys.
+	retiredMax = 1000
 )
 
 // ErrCannotDecrypt means that no key of the keyring decrypts a text. The text is damaged, or was encrypted with another
@@ -35,6 +38,8 @@ type Keyring struct {
 	ciphers []*xaes
 	// hasNext says that the last key is to become the first one.
 	hasNext bool
+	// retired are earlier keys. They decrypt nothing in a running cluster, and serve only restores (restore.go).
+	retired [][keyBytes]byte
 }
 
 // NewKeyring returns a keyring with one random key.
@@ -82,6 +87,9 @@ func (k *Keyring) text() string {
 		}
 		text += base64.StdEncoding.EncodeToString(key[:]) + "\n"
 	}
+	for _, key := range k.retired {
+		text += retiredMark + base64.StdEncoding.EncodeToString(key[:]) + "\n"
+	}
 	return text
 }
 
@@ -103,6 +111,15 @@ func Parse(text string) (*Keyring, error) {
 	if len(lines) < 2 || strings.TrimSpace(lines[0]) != fileHead {
 		return nil, fmt.Errorf("this is not a keyring file: it does not begin with the line %q, followed by a key", fileHead)
 	}
+	var retired [][keyBytes]byte
+	for len(lines) > 2 && strings.HasPrefix(lines[len(lines)-1], retiredMark) {
+		key, err := parseKey(strings.TrimPrefix(lines[len(lines)-1], retiredMark), len(lines))
+		if err != nil {
+			return nil, err
+		}
+		retired = slices.Insert(retired, 0, key)
+		lines = lines[:len(lines)-1]
+	}
 	if len(lines)-1 > keysMax {
 		return nil, fmt.Errorf("it has %d keys, the maximum is %d", len(lines)-1, keysMax)
 	}
@@ -112,15 +129,24 @@ func Parse(text string) (*Keyring, error) {
 		if i > 0 && i == len(lines)-2 {
 			line, hasNext = strings.CutPrefix(line, nextMark)
 		}
-		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
-		if err != nil || len(key) != keyBytes {
-			return nil, fmt.Errorf("line %d is not a key of %d bytes in base64", i+2, keyBytes)
+		key, err := parseKey(line, i+2)
+		if err != nil {
+			return nil, err
 		}
-		keys = append(keys, [keyBytes]byte(key))
+		keys = append(keys, key)
 	}
 	k := newKeyring(keys)
 	k.hasNext = hasNext
+	k.retired = retired
 	return k, nil
+}
+
+func parseKey(text string, lineNumber int) ([keyBytes]byte, error) {
+	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
+	if err != nil || len(key) != keyBytes {
+		return [keyBytes]byte{}, fmt.Errorf("line %d is not a key of %d bytes in base64", lineNumber, keyBytes)
+	}
+	return [keyBytes]byte(key), nil
 }
 
 // SharesKeyWith reports whether two keyrings have a key in common.

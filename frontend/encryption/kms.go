@@ -61,7 +61,11 @@ func (k keyringKMS) Wrap(_ context.Context, record *catalog.DataKey, key []byte)
 
 // Unwrap decrypts a data key.
 func (k keyringKMS) Unwrap(_ context.Context, record *catalog.DataKey) ([]byte, error) {
-	return k.keyring.decrypt(record.Wrapped, dataKeyAAD(record))
+	key, err := k.keyring.decrypt(record.Wrapped, dataKeyAAD(record))
+	if err != nil && k.keyring.CheckDataKey(record) == nil {
+		return nil, errRetired
+	}
+	return key, err
 }
 
 // MethodRewrap is the RPC method of a frontend that has a key management service wrap a data key anew, with the newest
@@ -79,6 +83,10 @@ func (d *DataKeys) Serve(server *rpc.Server) {
 			return
 		}
 		wrapped, err := d.rewrap(call.Context(), &record)
+		if errors.Is(err, errRetired) { // see NeedsRetiredKey
+			call.Fail(&rpc.RemoteError{Code: rpc.CodeForbidden, Message: err.Error()})
+			return
+		}
 		if err != nil {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()})
 			return

@@ -22,7 +22,7 @@ import (
 //	old                     encrypt and decrypt with old
 //	old, next               also open with next         WithNext
 //	new, old                encrypt with new               Promoted, after the catalog's texts were wrapped anew
-//	new                     no longer open with old     Alone
+//	new, retired old        no longer open with old     FirstOnly
 
 // errNoNext and errNoOthers say that the steps were not taken in their order.
 var (
@@ -44,6 +44,7 @@ func (k *Keyring) WithNext(random node.Random) (*Keyring, error) {
 	}
 	next := newKeyring(append(slices.Clone(k.keys), added.keys...))
 	next.hasNext = true
+	next.retired = k.retired
 	return next, nil
 }
 
@@ -53,15 +54,23 @@ func (k *Keyring) Promoted() (*Keyring, error) {
 		return nil, errNoNext
 	}
 	last := len(k.keys) - 1
-	return newKeyring(append([][keyBytes]byte{k.keys[last]}, k.keys[:last]...)), nil
+	promoted := newKeyring(append([][keyBytes]byte{k.keys[last]}, k.keys[:last]...))
+	promoted.retired = k.retired
+	return promoted, nil
 }
 
-// FirstOnly returns the keyring with its first key only.
+// FirstOnly returns the keyring with only its first key in use. The others are retired.
 func (k *Keyring) FirstOnly() (*Keyring, error) {
 	if k.hasNext || len(k.keys) == 1 {
 		return nil, errNoOthers
 	}
-	return newKeyring(k.keys[:1]), nil
+	alone := newKeyring(k.keys[:1])
+	alone.retired = slices.Concat(k.keys[1:], k.retired)
+	if len(alone.retired) > retiredMax {
+		return nil, fmt.Errorf("a keyring can have %d retired keys: delete the last lines of the file, "+
+			"which only the oldest backups need", retiredMax)
+	}
+	return alone, nil
 }
 
 // Rewrap returns a data key wrapped with the first key of the keyring. changed is false if it is already. Error:
@@ -112,6 +121,18 @@ const (
 // fingerprint identifies a key and tells nothing about it.
 func fingerprint(key [keyBytes]byte) []byte { return hmacOf(key[:], []byte("fingerprint")) }
 
+// ActiveFingerprint identifies the first key.
+func (k *Keyring) ActiveFingerprint() []byte { return fingerprint(k.keys[0]) }
+
+// Fingerprints identifies the keys in use and the latest retired keys, at most keysMax, one after the other.
+func (k *Keyring) Fingerprints() (all []byte) {
+	keys := k.allKeys()
+	for _, key := range keys[:min(len(keys), keysMax)] {
+		all = append(all, fingerprint(key)...)
+	}
+	return all
+}
+
 func (k *Keyring) use(print []byte) KeyUse {
 	switch slices.IndexFunc(k.keys, func(key [keyBytes]byte) bool { return slices.Equal(fingerprint(key), print) }) {
 	case -1:
@@ -126,6 +147,15 @@ func (k *Keyring) use(print []byte) KeyUse {
 // FetchKeyUse returns what the frontend at address does with the first key of the keyring.
 func (k *Keyring) FetchKeyUse(ctx context.Context, client caller, address string) (KeyUse, error) {
 	return fetchKeyUse(ctx, client, address, k.keys[0])
+}
+
+// Matches reports whether the keyring and the frontend at address each have the key with which the other encrypts.
+func (k *Keyring) Matches(ctx context.Context, client caller, address string) (bool, error) {
+	use, err := k.FetchKeyUse(ctx, client, address)
+	if err != nil || use == NotKnown {
+		return false, err
+	}
+	return k.HasFirstKeyOf(ctx, client, address)
 }
 
 func fetchKeyUse(ctx context.Context, client caller, address string, key [keyBytes]byte) (KeyUse, error) {
@@ -149,16 +179,26 @@ const (
 
 // Export returns the content of a file that only a passphrase decrypts.
 func (k *Keyring) Export(random node.Random, passphrase string) ([]byte, error) {
-	salt := make([]byte, saltBytes)
-	// A Host's Random never fails.
-	_, _ = random.Read(salt)
-	cipher, err := cipherOf(passphrase, salt)
+	salt := newSalt(random)
+	key, err := deriveKey(passphrase, salt)
 	if err != nil {
 		return nil, err
 	}
+	return k.exportWith(random, salt, key), nil
+}
+
+func newSalt(random node.Random) []byte {
+	salt := make([]byte, saltBytes)
+	// A Host's Random never fails.
+	_, _ = random.Read(salt)
+	return salt
+}
+
+// exportWith is Export with the key that was derived from the passphrase and a salt.
+func (k *Keyring) exportWith(random node.Random, salt, key []byte) []byte {
 	text := k.text()
-	sealed := cipher.encrypt(append(begin(random, len(text)), text...), []byte(copyHead))
-	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(append(salt, sealed...)) + "\n"), nil
+	sealed := newXAES([keyBytes]byte(key)).encrypt(append(begin(random, len(text)), text...), []byte(copyHead))
+	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(slices.Concat(salt, sealed)) + "\n")
 }
 
 // Import reads what Export returned. name is the file's name.
@@ -168,21 +208,21 @@ func Import(name, content, passphrase string) (*Keyring, error) {
 	if strings.TrimSpace(head) != copyHead || err != nil || len(data) < saltBytes {
 		return nil, fmt.Errorf("%s was not created by chasqui keyring export", name)
 	}
-	cipher, err := cipherOf(passphrase, data[:saltBytes])
+	key, err := deriveKey(passphrase, data[:saltBytes])
 	if err != nil {
 		return nil, err
 	}
-	text, err := cipher.decrypt(nil, data[saltBytes:], []byte(copyHead))
+	text, err := newXAES([keyBytes]byte(key)).decrypt(nil, data[saltBytes:], []byte(copyHead))
 	if err != nil {
 		return nil, fmt.Errorf("cannot decrypt %s: the passphrase is wrong, or the file is damaged", name)
 	}
 	return Parse(string(text))
 }
 
-func cipherOf(passphrase string, salt []byte) (*xaes, error) {
+func deriveKey(passphrase string, salt []byte) ([]byte, error) {
 	key, err := pbkdf2.Key(sha256.New, passphrase, salt, iterations, keyBytes)
 	if err != nil {
 		return nil, fmt.Errorf("derive a key from the passphrase: %w", err)
 	}
-	return newXAES([keyBytes]byte(key)), nil
+	return key, nil
 }

@@ -57,9 +57,10 @@ func (r *request) Fields(f *msgpack.Fields) {
 	f.String(&r.secret, SecretBytesMax)
 }
 
-// Serve makes a frontend's RPC server encrypt secrets for others, and say which keys it has. There is no method that
-// decrypts secrets.
+// Serve makes a frontend's RPC server encrypt secrets for others, say which keys it has, and export them for backups.
+// There is no method that decrypts secrets.
 func Serve(server *rpc.Server, random node.Random, keyring *Keyring) {
+	serveExports(server, random, keyring)
 	server.Handle(MethodHolds, func(call *rpc.Call) { call.Reply([]byte{byte(keyring.use(call.Body()))}) })
 	server.Handle(Method, func(call *rpc.Call) {
 		var r request

@@ -40,13 +40,15 @@ type Backups struct {
 	// destinations. In both lists the newest entry is first (feature.BackupReports).
 	Written []WrittenBackup
 	Reports []BackupReport
+	// Keyring says which copies of the keyring exist (feature.BackupPassphrases).
+	Keyring KeyringCopies
 }
 
 func (b *Backups) isEmpty() bool {
 	hasBackups := b.LatestMs != 0 || len(b.Written) > 0 || len(b.Reports) > 0
 	hasRestore := b.RestoredID != 0
 	hasTurns := b.Turns.Version != 0
-	return !hasBackups && !hasRestore && !hasTurns
+	return !hasBackups && !hasRestore && !hasTurns && b.Keyring.isEmpty()
 }
 
 // filledBytesMax bounds Backups.FilledQueues. It has bits for four million queues, because a sharded catalog can have
@@ -59,7 +61,8 @@ func (b *Backups) Fields(f *msgpack.Fields) {
 	withTurns := b.Turns.Version != 0 && f.ReaderKnows(feature.DatedBackups)
 	withWritten := len(b.Written) > 0 && f.ReaderKnows(feature.BackupReports)
 	withReports := len(b.Reports) > 0 && f.ReaderKnows(feature.BackupReports)
-	optional := f.Begin(6, withTurns, withWritten, withReports)
+	withKeyring := !b.Keyring.isEmpty() && f.ReaderKnows(feature.BackupPassphrases)
+	optional := f.Begin(6, withTurns, withWritten, withReports, withKeyring)
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.RestoredID)
 	f.Int64(&b.RestoredMs)
@@ -74,6 +77,9 @@ func (b *Backups) Fields(f *msgpack.Fields) {
 	}
 	if optional > 2 {
 		msgpack.List(f, &b.Reports, BackupReportsMax, func(f *msgpack.Fields, r *BackupReport) { f.Record(r) })
+	}
+	if optional > 3 {
+		f.Record(&b.Keyring)
 	}
 }
 
@@ -102,6 +108,10 @@ const (
 	// SeriesBegun starts a new series of dated backups: the ID of the current turn becomes the ID of the series
 	// (BackupTurns.SeriesID).
 	SeriesBegun
+	// PassphraseChanged, KeyringExported and KeyActivated change Backups.Keyring. They belong to no backup.
+	PassphraseChanged
+	KeyringExported
+	KeyActivated
 )
 
 // NotedIdentitiesMax bounds BackupNote.Identities.
@@ -130,8 +140,13 @@ type BackupNote struct {
 	// (BackupsInspected).
 	Report BackupReport
 	Lost   bool
-	// Fingerprints identify the encryption keys that the backup needs (BackupMade).
+	// Fingerprints identify the encryption keys that the backup needs (BackupMade), or that the step is about
+	// (KeyringExported, KeyActivated).
 	Fingerprints []byte
+	// CarriesKeyring is true if the backup has a copy of the keyring (BackupMade).
+	CarriesKeyring bool
+	// Passphrase is the change of the passphrase (PassphraseChanged).
+	Passphrase PassphraseChange
 }
 
 // turnID returns the ID of the turn in the steps TurnHeld, TurnEnded and SeriesBegun.
@@ -140,8 +155,8 @@ func (n *BackupNote) turnID() uint64 { return n.Backup }
 // Fields implements msgpack.Record.
 func (n *BackupNote) Fields(f *msgpack.Fields) {
 	optional := f.Begin(6, n.IfVersion != 0, n.Destination != DestinationTimes{}, n.Report != BackupReport{}, n.Lost,
-		len(n.Fingerprints) > 0)
-	msgpack.Number(f, &n.Step, uint64(SeriesBegun))
+		len(n.Fingerprints) > 0, n.CarriesKeyring, n.Step == PassphraseChanged)
+	msgpack.Number(f, &n.Step, uint64(KeyActivated))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
 	msgpack.Number(f, &n.FirstIndex, math.MaxInt32)
@@ -162,16 +177,26 @@ func (n *BackupNote) Fields(f *msgpack.Fields) {
 	if optional > 4 {
 		f.Bytes(&n.Fingerprints, fingerprintsBytesMax)
 	}
+	if optional > 5 {
+		f.Bool(&n.CarriesKeyring)
+	}
+	if optional > 6 {
+		f.Record(&n.Passphrase)
+	}
 }
 
+// isAboutKeyring reports whether the note changes only Backups.Keyring.
+func (n *BackupNote) isAboutKeyring() bool { return n.Step >= PassphraseChanged }
+
 func (n *BackupNote) validate() error {
-	malformed := n.Step < BackupMade || n.Backup == 0 || n.AgeMs < 0
-	tooLarge := len(n.FilledQueues) > filledBytesMax || len(n.Identities) > NotedIdentitiesMax
+	malformed := n.Step < BackupMade || (n.Backup == 0 && !n.isAboutKeyring()) || n.AgeMs < 0
+	tooLarge := len(n.FilledQueues) > filledBytesMax || len(n.Identities) > NotedIdentitiesMax || !n.Passphrase.fits()
 	if malformed || tooLarge {
 		return fmt.Errorf("step %d of backup %d, which is %d ms old, with %d identities and %d queues", n.Step, n.Backup,
 			n.AgeMs, len(n.Identities), 8*len(n.FilledQueues))
 	}
-	if len(n.Fingerprints) > fingerprintsBytesMax {
+	hasPartialFingerprint := n.isAboutKeyring() && len(n.Fingerprints)%fingerprintBytes != 0
+	if len(n.Fingerprints) > fingerprintsBytesMax || hasPartialFingerprint {
 		return fmt.Errorf("the fingerprints of backup %d have %d bytes", n.Backup, len(n.Fingerprints))
 	}
 	for _, i := range n.Identities {
@@ -182,8 +207,8 @@ func (n *BackupNote) validate() error {
 	return nil
 }
 
-// noteBackup executes KindNoteBackup. Only BackupMade and the steps of a restore advance the catalog's version, and
-// thus leave an audit event.
+// noteBackup executes KindNoteBackup. Only BackupMade, the steps of a restore and those about the keyring advance the
+// catalog's version, and thus leave an audit event.
 func (c *Catalog) noteBackup(n *BackupNote) *Result {
 	b := &c.backups
 	switch n.Step {
@@ -203,6 +228,15 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 			b.noteWritten(n.Backup) // the backup command of an earlier release sends no BackupWritten
 			b.noteFingerprints(n.Backup, n.Fingerprints)
 		}
+		b.Keyring.InLatestBackup = n.CarriesKeyring
+	case PassphraseChanged:
+		if rejection := b.changePassphrase(&n.Passphrase); rejection != nil {
+			return rejection
+		}
+	case KeyringExported:
+		b.Keyring.noteExport(n.Fingerprints)
+	case KeyActivated:
+		b.Keyring.Active = n.Fingerprints
 	case RestoreBegun:
 		c.beginRestore(n.Backup)
 	default: // a later step of a restore
@@ -295,12 +329,18 @@ var backupEventNames = [...]string{
 	IdentitiesRestored: "RestoreIdentities",
 	QueuesFilled:       "RestoreMessages",
 	RestoreEnded:       "EndRestore",
+	PassphraseChanged:  "ChangeBackupPassphrase",
+	KeyringExported:    "ExportKeyring",
+	KeyActivated:       "ActivateKey",
 }
 
 // describeBackup fills in the audit event for a note.
 func (e *Event) describeBackup(n *BackupNote) {
 	e.Account = operatorsAccount
 	e.Name = backupEventNames[n.Step]
+	if n.isAboutKeyring() {
+		return
+	}
 	e.set("backup", strconv.FormatUint(n.Backup, 10))
 	for number, chunk := range slices.Collect(slices.Chunk(n.Identities, identitiesPerValue)) {
 		names := make([]string, len(chunk))

@@ -181,6 +181,8 @@ func (c *Command) Level() int {
 	// with several features gets the highest level. Kinds and backup steps are numbered in the order in which they were
 	// added, so a comparison with >= also matches all later ones.
 	switch {
+	case c.Note.isAboutKeyring() || c.Note.CarriesKeyring:
+		return feature.BackupPassphrases
 	case c.Imported.LastSequenceBase != 0:
 		return feature.SequenceBases
 	case len(c.Note.Fingerprints) > 0:

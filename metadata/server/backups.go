@@ -39,8 +39,9 @@ func backupDestinations(backups *catalog.Backups, now time.Time) (all []metadata
 	return all
 }
 
-// backupProblems returns warnings about backups that have vanished, and about destinations on the same disk as the
-// data. The warnings are derived from the catalog, so they survive a restart, and also cover the backups of commands.
+// backupProblems returns warnings about backups that have vanished or lack their keys, and about destinations on the
+// same disk as the data. The warnings are derived from the catalog, so they survive a restart, and also cover the
+// backups of commands.
 func backupProblems(backups *catalog.Backups, now time.Time) (problems []health.Problem) {
 	nowMs := now.UnixMilli()
 	for _, r := range backups.Reports {
@@ -65,5 +66,20 @@ func backupProblems(backups *catalog.Backups, now time.Time) (problems []health.
 			problems = append(problems, health.Problem{Code: health.BackupSameDisk, Subject: r.Machine, Text: text})
 		}
 	}
-	return problems
+	return append(problems, keyringProblems(backups)...)
+}
+
+// keyringProblems returns a warning if the backups would be unreadable after the loss of the cluster's machines.
+func keyringProblems(backups *catalog.Backups) []health.Problem {
+	var text string
+	switch backups.KeyringRisk() {
+	case catalog.NoKeyringRisk:
+		return nil
+	case catalog.KeyNotExported:
+		text = "Backups need a key that is only in the keyring on this cluster's machines, so they would be unreadable " +
+			"after the loss of these machines."
+	case catalog.BackupPredatesPassphrase:
+		text = "The latest backup was made before the passphrase was set, so it still needs the keyring. Make a new backup."
+	}
+	return []health.Problem{{Code: health.KeyringNotCopied, Text: text}}
 }

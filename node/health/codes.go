@@ -206,6 +206,8 @@ const (
 	BackupLost Code = "backup-lost"
 	// BackupSameDisk: a backup destination is on the file system of the data directory. The subject is the machine.
 	BackupSameDisk Code = "backup-same-disk"
+	// KeyringNotCopied: the cluster makes backups, but they do not carry the keyring, and its active key was not exported.
+	KeyringNotCopied Code = "keyring-not-copied"
 	// RestoreUnfinished: queues of a backup are closed or missing, because a restore is in progress or has failed.
 	RestoreUnfinished Code = "restore-unfinished"
 	// SlotsUnassigned: fewer backend hosts have registered than the cluster needs to start.
@@ -469,6 +471,10 @@ var kinds = map[Code]kind{
 			"makes a new backup, but older backups may be lost. This warning stays for a day."},
 	BackupSameDisk: {severity: Warning, ofSetup: true, ofSubject: true,
 		remedy: "Mount the backup disk or file server at the destination, or send the backups to S3."},
+	KeyringNotCopied: {severity: Warning, ofSetup: true, ofSubject: true,
+		remedy: "Write a passphrase into a file, keep it on another machine, and run \"chasqui keyring set-passphrase " +
+			"DATA/keyring --passphrase FILE\". The next backup then carries the keyring. " +
+			"Or run \"chasqui keyring export\" now and after each key rotation, while the cluster is running."},
 	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has exited, rerun it with --again, " +
 			"which names the affected queues and the causes."},

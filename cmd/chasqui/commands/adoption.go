@@ -9,6 +9,7 @@ import (
 	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/level/feature"
 )
@@ -20,6 +21,9 @@ type Adoption struct {
 	Log    *slog.Logger
 	// Backup is the path of the backup.
 	Backup string
+
+	// passphrase is that of the old system's backups. The new system has the same keyring, so it can use the record.
+	passphrase catalog.BackupPassphrase
 }
 
 // BackUp makes the backup of the running system in a data directory.
@@ -28,6 +32,11 @@ func (a *Adoption) BackUp(ctx context.Context, data string) error {
 		if err := awaitCompleteBackups(ctx, in); err != nil {
 			return err
 		}
+		known, err := in.Catalog.Backups(ctx)
+		if err != nil {
+			return err
+		}
+		a.passphrase = known.Keyring.Passphrase
 		made, err := in.Take(ctx, store)
 		if err != nil {
 			return err
@@ -70,7 +79,10 @@ func (a *Adoption) Restore(ctx context.Context, data string) (summary string, er
 			return fmt.Errorf("%s: %s", first.Name, first.Cause)
 		}
 		summary = cli.Count(done.Messages, "message") + " in " + cli.Count(done.Queues, "queue")
-		return nil
+		if !a.passphrase.IsSet() {
+			return nil
+		}
+		return in.Catalog.ChangeBackupPassphrase(ctx, catalog.BackupPassphrase{}, a.passphrase)
 	})
 	return summary, err
 }

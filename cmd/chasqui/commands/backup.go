@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,13 +47,16 @@ two periods. If each machine has its own directory under the same path, each mak
 During a backup, hosts keep messages in memory until they are copied, so consumers free less memory than usual. The
 final summary counts topics and subscriptions as queues.
 
-The keyring encrypts messages and secrets, and signs the backup. It is not part of the backup, so keep a copy elsewhere
-(chasqui keyring export).
+The keyring encrypts messages and secrets, and signs the backup. After "chasqui keyring set-passphrase", each backup
+carries the keyring, so that the passphrase suffices for a restore. Otherwise keep a copy of the keyring elsewhere
+(chasqui keyring export). A destination inside a data directory is rejected.
 
 S3 credentials come from the same sources as for the AWS CLI. Set AWS_ENDPOINT_URL_S3 to use an S3-compatible service.
 An upload fails after three attempts, or AWS_MAX_ATTEMPTS.
 
 A cluster at an older level (protocol version) rejects newer flags and settings, and its backups have limits.
+
+Below level 13, backups cannot carry the keyring, and "chasqui restore" starts FIFO sequence numbers at 1.
 
 Below level 12, "chasqui status" shows the age of the last backup even if that backup no longer exists. "chasqui
 check" needs --backups, and its --keyring-copy needs a backup of level 12.
@@ -105,6 +107,9 @@ func (c *backupCommand) Run(g *cli.Global) error {
 	if c.Keep != nil {
 		return c.runDated(g)
 	}
+	if err := checkDestination(g, c.To, c.Data); err != nil {
+		return cli.Misused("%w", err)
+	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
 			store, err := openPlace(ctx, g, c.To, forOneBackup, in.Say)
@@ -131,8 +136,15 @@ func (c *backupCommand) Run(g *cli.Global) error {
 }
 
 func saved(made *backup.TakeResult, place string) string {
-	return fmt.Sprintf("saved %s and %s in %s; keep a copy of the keyring elsewhere",
-		cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), place)
+	needs := "a restore needs a copy of the keyring, because no passphrase is set (chasqui keyring set-passphrase)"
+	switch {
+	case made.Keyring != "":
+		needs = "a restore needs only the passphrase"
+	case made.Signature == "" || made.Lacks != nil:
+		needs = "keep a copy of the keyring elsewhere"
+	}
+	return fmt.Sprintf("saved %s and %s in %s; %s",
+		cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), place, needs)
 }
 
 // runDated makes a dated backup, if one is due.
@@ -144,7 +156,7 @@ func (c *backupCommand) runDated(g *cli.Global) error {
 	defer host.Tasks.Stop()
 	d := destination{global: g, guard: backup.NewGuard(host.Clock), to: c.To, data: c.Data}
 	_, err = backup.Guarded(host.Tasks.Context(), d.guard, func() (struct{}, error) {
-		return struct{}{}, checkDatedPlace(d.to, d.data)
+		return struct{}{}, checkDestination(g, d.to, d.data)
 	})
 	if err != nil && !errors.Is(err, backup.ErrHung) { // a hung destination must still be reported to the cluster
 		return cli.Misused("%w", err)
@@ -264,27 +276,7 @@ func reach(a *access.Admin, given []cli.Address, use func(in *backup.Installatio
 			return errNoOperator
 		}
 	}
-	frontends := func(ctx context.Context) ([]string, error) {
-		topology, err := a.Client.Topology(ctx)
-		if err != nil {
-			return nil, err
-		}
-		known := cli.Texts(given)
-		for i := range topology.Edge {
-			if e := &topology.Edge[i]; e.Role == metadata.RoleFrontend && e.Control != "" {
-				known = append(known, e.Control)
-			}
-		}
-		for _, address := range a.Frontends() {
-			if !slices.Contains(known, address) {
-				known = append(known, address)
-			}
-		}
-		if len(known) == 0 {
-			return nil, errors.New("no frontend is known: pass the address of a frontend with --control")
-		}
-		return known, nil
-	}
+	frontends := func(ctx context.Context) ([]string, error) { return a.AllFrontends(ctx, given) }
 	return a.Reach(func(cache *metadata.Cache, slots *backend.Client) error {
 		client := partitions.NewClient(a.Host, cache, slots)
 		defer client.Close()
@@ -317,6 +309,14 @@ func reach(a *access.Admin, given []cli.Address, use func(in *backup.Installatio
 					"move it aside, copy the keyring of another frontend, and restart the host")
 			}
 			return key, err
+		}
+		in.ExportKeyring = func(ctx context.Context, passphrase catalog.BackupPassphrase, id uint64,
+			key []byte) ([]byte, error) {
+			known, err := frontends(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return encryption.FetchExport(ctx, a.Host.Tasks, a.RPC, known, passphrase, id, key)
 		}
 		in.Fingerprints = func(ctx context.Context, id uint64, hasSigned func([]byte) bool) ([]byte, error) {
 			known, err := frontends(ctx)

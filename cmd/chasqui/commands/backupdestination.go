@@ -44,7 +44,7 @@ func (d *destination) open(ctx context.Context, use purpose, say func(string)) (
 	}
 	name := r.Name
 	opened, err := backup.Guarded(ctx, d.guard, func() (opened openDirectory, err error) {
-		if err := checkDatedPlace(d.to, d.data); err != nil {
+		if err := checkDestination(d.global, d.to, d.data); err != nil {
 			return opened, err
 		}
 		opened.disk, opened.folder, err = openFolder(d.global, name, use)

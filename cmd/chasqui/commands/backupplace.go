@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -37,16 +38,21 @@ func placeName(place string) (string, error) {
 	return filepath.Abs(place)
 }
 
-// checkDatedPlace returns an error if a place is malformed, or in the data folder of a cluster. data may be "". It
-// follows links, so it waits for the destination's file system.
-func checkDatedPlace(place, data string) error {
+// checkDestination returns an error if a place is malformed, or in the directory data or any other data directory. data
+// may be "". It follows links, so it waits for the destination's file system.
+func checkDestination(g *cli.Global, place, data string) error {
+	name, err := placeName(place)
+	if err != nil || strings.HasPrefix(name, bucketPrefix) {
+		return err
+	}
+	data = cmp.Or(cli.DataDirectoryAround(g, resolve(name)), data)
 	return checkOutside(place, data, func(data, name string) bool {
 		below, err := filepath.Rel(resolve(data), resolve(name))
 		return err == nil && filepath.IsLocal(below)
 	})
 }
 
-// checkDatedName is checkDatedPlace without access to the destination. It accepts all paths that depend on links.
+// checkDatedName is checkDestination without access to the destination. It accepts all paths that depend on links.
 func checkDatedName(place, data string) error {
 	return checkOutside(place, data, func(data, name string) bool {
 		below, err := filepath.Rel(data, name)

@@ -16,7 +16,7 @@ import (
 
 // BackupSchedule has the flags with which a server makes dated backups.
 type BackupSchedule struct {
-	BackupTo    string         `help:"Directory or s3://BUCKET/PREFIX for scheduled backups. Must be the same on all machines. Keep a copy of the keyring elsewhere." placeholder:"DESTINATION"`
+	BackupTo    string         `help:"Directory or s3://BUCKET/PREFIX for scheduled backups. Must be the same on all machines. See chasqui keyring set-passphrase." placeholder:"DESTINATION"`
 	BackupEvery *time.Duration `help:"Make one backup in each period of this length. Default: 1d." placeholder:"DURATION"`
 	BackupKeep  *int           `help:"Number of good backups to keep. Default: 7." placeholder:"N"`
 }
@@ -58,6 +58,28 @@ func (s *BackupSchedule) CheckBackups(data string) error {
 		return fmt.Errorf("--backup-to: %w", err)
 	}
 	return checkRotation("--backup-", s.BackupKeep, s.BackupEvery)
+}
+
+// lookMax bounds HasRestorableBackups, which delays the first start of a host.
+const lookMax = 20 * time.Second
+
+// HasRestorableBackups reports whether the destination has a backup that needs only a passphrase. A new cluster is then
+// probably the replacement of a lost one.
+func (s *BackupSchedule) HasRestorableBackups(ctx context.Context, g *cli.Global, host node.Host,
+	data string) (bool, error) {
+	if s.BackupTo == "" {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	defer cancel()
+	d := destination{global: g, guard: backup.NewGuard(host.Clock), to: s.BackupTo, data: data}
+	r, release := d.open(ctx, forReading, func(text string) { host.Log.Info("backup", "note", text) })
+	defer release()
+	if r.OpenError != nil {
+		return false, r.OpenError
+	}
+	carried, err := backup.CarriedKeyrings(ctx, r.Place)
+	return len(carried) > 0, err
 }
 
 // RunBackups makes the backups of the host with a data directory until ctx ends. Failures become problems of the host.

@@ -24,6 +24,9 @@ import (
 type restoreCommand struct {
 	From string `arg:"" help:"Directory of the backup, or s3://BUCKET/PREFIX. If it holds dated backups, the newest good backup is used." placeholder:"DIR"`
 
+	Passphrase string `help:"File with the passphrase of the backup, or - for standard input. Without it, the cluster needs the keyring of the backup." type:"path" placeholder:"FILE"`
+	Keyring    string `help:"Keyring file of the new cluster, for --passphrase and for retired keys. Not needed with --data." type:"path" placeholder:"FILE"`
+
 	TakeOver   bool `help:"Replace a lost cluster: access keys work again, and queues push and fetch as before."`
 	Again      bool `help:"Resume an interrupted or incomplete restore. A take-over resumes even if you do not pass --take-over again."`
 	Early      bool `help:"Do not wait for the backup's deduplication window to end. A retried send may be stored twice."`
@@ -39,10 +42,12 @@ type restoreCommand struct {
 
 // Help is shown by chasqui restore --help.
 func (*restoreCommand) Help() string {
-	return `The cluster must be unused. Its hosts and slots may differ from those of the original cluster, but its
-frontends need the original keyring. Requests to a queue fail with HTTP 503 until the restore has finished. Messages
-that consumers had received but not deleted are delivered again, and so are messages that were deleted after the
-backup.
+	return `The cluster must be unused. Its hosts and slots may differ from those of the original cluster. Requests to a
+queue fail with HTTP 503 until the restore has finished. Messages that consumers had received but not deleted are
+delivered again, and so are messages that were deleted after the backup.
+
+With --passphrase, the cluster keeps its own keyring, which the command must be able to read. Unless the cluster has a
+passphrase, its backups then use the same one. Without --passphrase, the frontends need the original keyring.
 
 Without --take-over, the result is a copy: it has no users or access keys, and its queues neither push nor fetch until
 you set their ChasquiPushUrl or ChasquiSourceUrl again.
@@ -67,8 +72,8 @@ queue was deleted and recreated before the backup, a redrive moves its dead lett
 
 Examples:
 
-    chasqui restore /mnt/backups/2026-12-21 --check
-    chasqui restore /mnt/backups/2026-12-21 --take-over --data ./cluster
+    chasqui restore /mnt/backups/2026-12-21 --check --passphrase passphrase.txt
+    chasqui restore /mnt/backups/2026-12-21 --take-over --passphrase passphrase.txt --data ./cluster
     chasqui restore s3://backups/chasqui/2026-12-21 --metadata 10.0.0.1:9351`
 }
 
@@ -78,6 +83,9 @@ func (c *restoreCommand) Validate() error {
 	case c.Check && (c.Again || c.Early || c.AtMostOnce || c.AcceptLoss):
 		return errors.New("--check restores nothing, so it cannot be combined with --again, --early, " +
 			"--at-most-once or --accept-loss")
+	case c.Check && c.Keyring != "":
+		return errors.New("--check needs no cluster, and so no --keyring: verify the backup with --passphrase or " +
+			"--signed-with")
 	case !c.Check && c.SignedWith != "":
 		return errors.New("--signed-with needs --check: a restore uses the keyring of the frontends")
 	}
@@ -95,15 +103,20 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 			if err != nil {
 				return err
 			}
+			keys, err := c.prepareKeys(ctx, g, admin, in, place)
+			if err != nil {
+				return err
+			}
 			store, err := in.Find(ctx, place, c.Again)
 			if err != nil {
 				return err
 			}
 			done, err := in.Restore(ctx, store, backup.RestoreOptions{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
-				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss, CheckSettings: levelCheck(in.Say)})
+				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss, CheckSettings: levelCheck(in.Say), Rewrap: keys.rewrap})
 			if clear(); err != nil {
 				return err
 			}
+			keys.keepPassphrase(ctx)
 			c.provideRootKey(ctx, g, admin)
 			return c.show(g, done)
 		})
@@ -221,6 +234,8 @@ type checked struct {
 	Signed     bool      `json:"signed"`
 	Authentic  bool      `json:"authentic"`
 	Restorable bool      `json:"restorable"`
+	// HasKeyring is true if the backup carries the keyring, so that its passphrase suffices.
+	HasKeyring bool `json:"has_keyring"`
 }
 
 // check reads a backup without a cluster.
@@ -231,15 +246,13 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
+	verifier, err := c.newVerifier(ctx, g, place)
+	if err != nil {
+		return err
+	}
 	var keys func(context.Context, uint64) ([][]byte, error)
-	opens := func(*catalog.DataKey) error { return nil }
-	if c.SignedWith != "" {
-		keyring, err := accounts.ReadKeyring(g, c.SignedWith)
-		if err != nil {
-			return err
-		}
-		keys = func(_ context.Context, id uint64) ([][]byte, error) { return keyring.BackupKeys(id), nil }
-		opens = keyring.CheckDataKey
+	if verifier.hasKeys() {
+		keys = verifier.backupKeys
 	}
 	var found checked
 	if err := report(g, func(report backup.Reporter, _ func()) error {
@@ -249,8 +262,8 @@ func (c *restoreCommand) check(g *cli.Global) error {
 		}
 		b, err := backup.Open(ctx, store, report, keys)
 		if err == nil {
-			found = checked{Began: b.Began, Signed: b.Signature != "", Authentic: b.Authentic}
-			found.Summary, err = b.Summary(opens)
+			found = checked{Began: b.Began, Signed: b.Signature != "", Authentic: b.Authentic, HasKeyring: b.Keyring != ""}
+			found.Summary, err = b.Summary(verifier.checkDataKey)
 		}
 		return err
 	}); err != nil {
@@ -274,6 +287,8 @@ func (c *checked) rows() [][]string {
 	signature, verdict := "none, so a cluster with a keyring rejects --take-over", "fully restorable"
 	if c.Authentic {
 		signature = "valid"
+	} else if c.HasKeyring {
+		signature = "not verified: pass --passphrase"
 	} else if c.Signed {
 		signature = "not verified: pass the keyring with --signed-with"
 	}
@@ -293,7 +308,9 @@ func (c *checked) rows() [][]string {
 			rows = append(rows, []string{"needs", fmt.Sprintf(format, value)})
 		}
 	}
-	if c.Keyring {
+	if c.HasKeyring {
+		need("%s", "the passphrase that was set at the time of the backup, or the keyring")
+	} else if c.Keyring {
 		need("%s", "the keyring that was in use at the time of the backup")
 	}
 	need("--kms %s=...", c.KMS...)

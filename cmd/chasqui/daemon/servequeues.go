@@ -67,6 +67,11 @@ func (m *allRoles) declareQueues(ctx context.Context) {
 	host, d := m.process.host, m.declaration
 	defer d.endFirstAttempt()
 	defer d.end()
+	if m.awaitsRestore(ctx) {
+		host.Log.Warn("the declared queues are not created at a first start with backups in --backup-to, because a backup " +
+			"must be restored before any queue exists; the next start creates those that are still missing")
+		return
+	}
 	for !m.rolesAreReady(ctx) {
 		if node.Wait(ctx, host.Clock, readyPause/5) != nil {
 			return
@@ -105,6 +110,19 @@ func (m *allRoles) declareQueues(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// awaitsRestore reports whether the machine bootstraps a cluster although its destination has backups already.
+func (m *allRoles) awaitsRestore(ctx context.Context) bool {
+	if !m.plan.State.Founds() {
+		return false
+	}
+	host := m.process.host
+	found, err := m.HasRestorableBackups(ctx, m.global, host, m.Data)
+	if err != nil {
+		host.Log.Warn("cannot tell whether there is a backup to restore, so the declared queues are created", "error", err)
+	}
+	return found
 }
 
 // rolesAreReady reports whether the machine would be ready without declared queues.

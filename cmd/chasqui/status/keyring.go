@@ -5,6 +5,7 @@ import (
 
 	"chasqui/frontend/encryption"
 	"chasqui/metadata"
+	"chasqui/node/health"
 	"chasqui/node/level/feature"
 )
 
@@ -22,7 +23,9 @@ const (
 type testedCopy struct {
 	decryptsCatalog bool
 	latestBackup    backupFit
-	err             error
+	// inBackups is true if the latest backup and all later ones carry the keyring. It is set only without --keyring-copy.
+	inBackups bool
+	err       error
 }
 
 // backupFit says whether a keyring can restore the latest backup.
@@ -34,6 +37,21 @@ const (
 	keysPresent
 	keysMissing
 )
+
+// askAboutKeyring tests a copy. If that is nil, it finds out whether the backups carry the keyring.
+func (s *survey) askAboutKeyring(ctx context.Context, client *metadata.Client, copied *encryption.Keyring) testedCopy {
+	if copied != nil {
+		return s.testCopy(ctx, client, copied)
+	}
+	if s.Level < feature.BackupPassphrases {
+		return testedCopy{}
+	}
+	backups, err := client.Backups(ctx)
+	if err != nil {
+		return testedCopy{err: err}
+	}
+	return testedCopy{inBackups: backups.Keyring.Passphrase.IsSet() && backups.Keyring.InLatestBackup}
+}
 
 // testCopy tries a keyring on the catalog, and compares it with the keys of the latest backup.
 func (s *survey) testCopy(ctx context.Context, client *metadata.Client, keyring *encryption.Keyring) testedCopy {
@@ -71,7 +89,7 @@ func (s *survey) checkKeyring() Check {
 		}
 		return todoIf(hasCopy && !h.keyIsCopied, "the copy lacks the key with which frontends encrypt", exportRemedy)
 	})
-	ofCopy := unseen("without a copy elsewhere, the loss of the machines makes all backups unreadable", exportRemedy)
+	ofCopy := s.judgeWithoutCopy()
 	if hasCopy {
 		ofCopy = s.keyringCopy.judge()
 	}
@@ -79,6 +97,20 @@ func (s *survey) checkKeyring() Check {
 		return ofFrontends
 	}
 	return ofCopy
+}
+
+func (s *survey) judgeWithoutCopy() Check {
+	if check, found := s.finding(func(code health.Code) bool { return code == health.KeyringNotCopied }); found {
+		return check
+	}
+	switch {
+	case s.keyringCopy.err != nil:
+		return unanswered(s.keyringCopy.err)
+	case s.keyringCopy.inBackups:
+		return good("the backups carry the keyring; test your passphrase with chasqui restore --check --passphrase")
+	}
+	return unseen("without a passphrase or a copy elsewhere, the loss of the machines makes all backups unreadable",
+		"Run chasqui keyring set-passphrase, and make a backup. Or test an exported copy with --keyring-copy.")
 }
 
 func (c testedCopy) judge() Check {

@@ -100,9 +100,7 @@ func (c *CheckCommand) survey(g *cli.Global) (*survey, error) {
 	ask(func(ctx context.Context) {
 		admin.Host.Tasks.Each("ask-host", len(s.hosts), func(i int) { s.hosts[i].ask(ctx, admin, keyring) })
 	})
-	if keyring != nil {
-		ask(func(ctx context.Context) { s.keyringCopy = s.testCopy(ctx, admin.Client, keyring) })
-	}
+	ask(func(ctx context.Context) { s.keyringCopy = s.askAboutKeyring(ctx, admin.Client, keyring) })
 	ask(func(ctx context.Context) { s.rootPrograms = s.askPrograms(ctx, admin) })
 	ask(func(ctx context.Context) {
 		s.unguarded = unguardedQueues(func(use func(*catalog.Queue)) error {

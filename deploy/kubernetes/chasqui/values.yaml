@@ -24,7 +24,7 @@ storage:
   # If empty, the cluster's default StorageClass is used.
   class: ""
 
-# Scheduled backups. They cannot be restored without a copy of the keyring.
+# Scheduled backups. Give them a passphrase with "chasqui keyring set-passphrase".
 backup:
   # s3://BUCKET/PREFIX, or /backups with a claim. No backups are made if empty.
   to: ""
@@ -45,7 +45,7 @@ settings: {}
 # the name in settings, such as {public-url: "https://sqs.example.org"}.
 certificate: ""
 
-# Secret with the keyring (file keyring) of an earlier cluster, whose backup you will restore. Only a new installation reads it.
+# Secret with the keyring (file keyring) of an earlier cluster, to restore a backup that has no passphrase. Only a new installation reads it.
 keyring: ""
 
 # Secret with files that the settings refer to. The pods mount it at /etc/chasqui/files, such as {login-secret: /etc/chasqui/files/login-secret}.

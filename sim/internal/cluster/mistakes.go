@@ -48,7 +48,7 @@ var changes = map[string]Change{
 
 	"keyring add":    {done: "has a next key already", alone: true},
 	"keyring rotate": {done: "has no next key"},
-	"keyring forget": {done: "has only the key that it needs"},
+	"keyring forget": {done: "has only the key that it needs", refusals: []string{"no key was retired"}},
 	"keyring export": {alone: true},
 	"keyring import": {done: saysExists, alone: true},
 	"keyring renew":  {},

@@ -70,7 +70,8 @@ func (w *Status) Watch() {
 	saysWell := func() bool {
 		defer w.BeginTask(ruleStatus, "chasqui status").End()
 		status, ok := w.askStatus()
-		return !ok && status.silent || status.Verdict == "All is well" || status.Verdict == "All hosts are well"
+		onlySetup := strings.HasSuffix(status.Verdict, " with the setup") // such as backups without a passphrase
+		return !ok && status.silent || onlySetup || status.Verdict == "All is well" || status.Verdict == "All hosts are well"
 	}
 	w.Operator.Go("troubles", func() {
 		starts, since := 0, time.Duration(0)

@@ -6,24 +6,22 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/identity"
-	"chasqui/node/textfile"
 )
 
 // KeyringCommands are the commands that change or copy a keyring.
 type KeyringCommands struct {
+	SetPassphrase keyringPassphraseCommand `cmd:"" help:"Set the passphrase with which backups carry the keyring."`
+
 	Add    keyringAddCommand    `cmd:"" help:"Add a new key to a keyring."`
 	Rotate keyringRotateCommand `cmd:"" help:"Switch encryption to the newest key."`
-	Forget keyringForgetCommand `cmd:"" help:"Remove the keys that are no longer needed."`
+	Forget keyringForgetCommand `cmd:"" help:"Retire the old keys. They then serve only restores."`
 	Export keyringExportCommand `cmd:"" help:"Write a copy of a keyring that is encrypted with a passphrase."`
-	Import keyringImportCommand `cmd:"" help:"Restore a keyring from an exported copy."`
 	Save   keyringSaveCommand   `cmd:"" help:"Make running frontends rewrite a lost keyring file from memory."`
 	Rewrap keyringRewrapCommand `cmd:"" help:"Re-encrypt data keys with the newest version of a key in a key management service (KMS)."`
 	Renew  keyringRenewCommand  `cmd:"" help:"Continue with a new keyring after the old one is lost. All existing messages are lost with it."`
@@ -77,10 +75,10 @@ Example:
 
     chasqui keyring add /etc/chasqui/keyring       # all frontends learn the next key
     chasqui keyring rotate /etc/chasqui/keyring    # the next key becomes the active key
-    chasqui keyring forget /etc/chasqui/keyring    # the old key is removed
+    chasqui keyring forget /etc/chasqui/keyring    # the old key is retired
 
-Earlier backups need the old key, so keep a copy of the old file with them. Just before the last step, make a backup
-with --keep to the usual destination. Otherwise the cluster cannot restore its newest backup, and reports backup-lost.`
+Earlier backups stay restorable. If backups have no passphrase (chasqui keyring set-passphrase), export the keyring
+again after the first step.`
 }
 
 // Run adds a key.
@@ -175,7 +173,8 @@ func eachDataKey(ctx context.Context, a *access.Admin, keyrings bool,
 	return nil
 }
 
-// rewrapAll wraps all data keys and all secrets of access keys with the first key of a keyring. It may be repeated.
+// rewrapAll wraps all data keys, all secrets of access keys and the passphrase of backups with the first key of a
+// keyring. It may be repeated.
 func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring *encryption.Keyring) error {
 	err := eachDataKey(ctx, a, true, func(record *catalog.DataKey) (changed bool, err error) {
 		record.Wrapped, changed, err = keyring.Rewrap(random, record)
@@ -204,7 +203,7 @@ func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring
 			}
 		}
 	}
-	return nil
+	return rewrapPassphrase(ctx, a, random, keyring)
 }
 
 type keyringRotateCommand struct {
@@ -237,29 +236,33 @@ type keyringForgetCommand struct {
 
 // Help is shown by chasqui keyring forget --help.
 func (*keyringForgetCommand) Help() string {
-	return `Removes all keys except the active one, which is the first in the file. See "chasqui keyring add --help" for
-the complete procedure.
+	return `Retires all keys except the active one, which is the first in the file. See "chasqui keyring add --help" for
+the complete procedure. A retired key stays in the file, but frontends accept nothing that it has encrypted. Only
+"chasqui restore" uses it, for earlier backups. To destroy it, delete its line from the file.
 
 This also ends the role sessions that started before the rotation, so wait 12 hours after the rotation: no session
-lasts longer. Web console links from before the rotation stop working too. Earlier backups need the old key, so first
-keep a copy of the file with them.
+lasts longer. Web console links from before the rotation stop working too. The cluster must have level 13, because
+earlier versions cannot read a keyring with retired keys.
 
 Example:
 
     chasqui keyring forget ./data/keyring --data ./data`
 }
 
-// Run removes the old keys.
+// Run retires the old keys.
 func (c *keyringForgetCommand) Run(g *cli.Global) error {
 	err := c.rewrap(g, encryption.Seals, (*encryption.Keyring).FirstOnly, func(ctx context.Context, admin *access.Admin,
 		random node.Random, known, _ *encryption.Keyring) error {
+		if err := requirePassphraseLevel(ctx, admin); err != nil {
+			return fmt.Errorf("no key was retired: %w", err)
+		}
 		return rewrapAll(ctx, admin, random, known) // the keys that are about to be forgotten still open
 	})
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(g.Stderr, "earlier backups still need the old key: keep a copy of the old keyring for them")
-	_, err = fmt.Fprintf(g.Stdout, "%s now has one key; copy the file to all frontends\n", c.File)
+	_, err = fmt.Fprintf(g.Stdout, "%s now has one key in use, and keeps the retired keys only for restores; "+
+		"copy the file to all frontends and restart them\n", c.File)
 	return err
 }
 
@@ -318,114 +321,6 @@ func (c *keyringRewrapCommand) Run(g *cli.Global) error {
 		_, err = fmt.Fprintf(g.Stdout, "data keys re-encrypted: %d\n", wrapped)
 		return err
 	})
-}
-
-// passphraseFlag opens a copy of a keyring.
-type passphraseFlag struct {
-	Passphrase string `help:"File with the passphrase, or - for standard input." type:"path" required:"" placeholder:"FILE"`
-}
-
-// text returns the passphrase, and the same as the bytes of the file have it, which earlier versions used.
-func (p *passphraseFlag) text(g *cli.Global) (text, saved string, err error) {
-	content, err := cli.ReadBytes(g, p.Passphrase)
-	if err != nil {
-		return "", "", cli.Misused("--passphrase: %w", err)
-	}
-	if text = strings.TrimRight(string(textfile.DecodeVerbatim(content)), "\r\n"); text == "" {
-		return "", "", errors.New("--passphrase: the file is empty")
-	}
-	return text, strings.TrimRight(string(content), "\r\n"), nil
-}
-
-type keyringExportCommand struct {
-	File           string `arg:"" help:"Keyring file." type:"path"`
-	Copy           string `arg:"" help:"File to write, or - for standard output." type:"path"`
-	passphraseFlag `embed:""`
-}
-
-// Help is shown by chasqui keyring export --help.
-func (*keyringExportCommand) Help() string {
-	return `Store the copy and the passphrase separately. Anyone who has both can decrypt all messages.
-
-Example:
-
-    chasqui keyring export /etc/chasqui/keyring keyring-copy --passphrase passphrase.txt`
-}
-
-// Run writes a copy.
-func (c *keyringExportCommand) Run(g *cli.Global) error {
-	passphrase, _, err := c.text(g)
-	if err != nil {
-		return err
-	}
-	keyring, err := ReadKeyring(g, c.File)
-	if err != nil {
-		return err
-	}
-	host, err := cli.OpenHost(g, "console", filepath.Dir(c.Copy))
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
-	content, err := keyring.Export(host.Random, passphrase)
-	if err != nil {
-		return err
-	}
-	if c.Copy == "-" {
-		_, err = g.Stdout.Write(content)
-		return err
-	}
-	if err := identity.WriteFile(host.Disk, filepath.Base(c.Copy), content); err != nil {
-		return fmt.Errorf("write %s: %w", c.Copy, err)
-	}
-	return nil
-}
-
-type keyringImportCommand struct {
-	Copy           string `arg:"" help:"File written by chasqui keyring export." type:"path"`
-	File           string `arg:"" help:"Keyring file to create. It must not exist yet." type:"path"`
-	passphraseFlag `embed:""`
-}
-
-// Help is shown by chasqui keyring import --help.
-func (*keyringImportCommand) Help() string {
-	return `Example:
-
-    chasqui keyring import keyring-copy /etc/chasqui/keyring --passphrase passphrase.txt`
-}
-
-// Run makes a keyring from a copy.
-func (c *keyringImportCommand) Run(g *cli.Global) error {
-	keyring, err := ReadExportedKeyring(g, c.Copy, c.Passphrase)
-	if err != nil {
-		return err
-	}
-	host, err := cli.OpenHost(g, "console", filepath.Dir(c.File))
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
-	return keyring.SaveNew(host.Disk, filepath.Base(c.File))
-}
-
-// ReadExportedKeyring decrypts a file of "chasqui keyring export".
-func ReadExportedKeyring(g *cli.Global, file, passphraseFile string) (*encryption.Keyring, error) {
-	passphrase, saved, err := (&passphraseFlag{passphraseFile}).text(g)
-	if err != nil {
-		return nil, err
-	}
-	if file == cli.StandardInput && passphraseFile == cli.StandardInput {
-		return nil, cli.Misused("the copy and the passphrase cannot both come from standard input")
-	}
-	content, err := cli.ReadText(g, file)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", file, err)
-	}
-	keyring, err := encryption.Import(file, string(content), passphrase)
-	if err != nil && saved != passphrase {
-		keyring, err = encryption.Import(file, string(content), saved)
-	}
-	return keyring, err
 }
 
 // LoadKeyring reads the keyring of a frontend.

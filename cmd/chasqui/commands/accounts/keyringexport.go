@@ -1,0 +1,151 @@
+package accounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/encryption"
+	"chasqui/metadata/catalog"
+	"chasqui/node/identity"
+	"chasqui/node/textfile"
+)
+
+// PassphraseFlag names the file with a passphrase.
+type PassphraseFlag struct {
+	Passphrase string `help:"File with the passphrase, or - for standard input." type:"path" required:"" placeholder:"FILE"`
+}
+
+// Text returns the passphrase, and the same as the bytes of the file have it, which earlier versions used.
+func (p *PassphraseFlag) Text(g *cli.Global) (text, saved string, err error) {
+	content, err := cli.ReadBytes(g, p.Passphrase)
+	if err != nil {
+		return "", "", cli.Misused("--passphrase: %w", err)
+	}
+	if text = strings.TrimRight(string(textfile.DecodeVerbatim(content)), "\r\n"); text == "" {
+		return "", "", errors.New("--passphrase: the file is empty")
+	}
+	return text, strings.TrimRight(string(content), "\r\n"), nil
+}
+
+// recordTimeout bounds the attempt to record an export. The export itself needs no cluster.
+const recordTimeout = 5 * time.Second
+
+type keyringExportCommand struct {
+	File             string `arg:"" help:"Keyring file." type:"path"`
+	Copy             string `arg:"" help:"File to write, or - for standard output." type:"path"`
+	PassphraseFlag   `embed:""`
+	cli.ClusterFlags `embed:""`
+}
+
+// Help is shown by chasqui keyring export --help.
+func (*keyringExportCommand) Help() string {
+	return `Store the copy and the passphrase separately, on other machines. Anyone who has both can decrypt all messages.
+You need a new copy after each key rotation. With "chasqui keyring set-passphrase", backups carry such a copy instead.
+
+If the cluster is running, it records the export, which ends the warning keyring-not-copied. The command finds the
+cluster by the data directory that has the keyring file, or else like other commands.
+
+Examples:
+
+    chasqui keyring export /var/lib/chasqui/keyring keyring-copy --passphrase passphrase.txt
+    chasqui keyring export /etc/chasqui/keyring keyring-copy --passphrase passphrase.txt --metadata 10.0.0.1:9351`
+}
+
+// Run writes a copy, and tells the cluster.
+func (c *keyringExportCommand) Run(g *cli.Global, selected *kong.Context) error {
+	passphrase, _, err := c.Text(g)
+	if err != nil {
+		return err
+	}
+	keyring, err := ReadKeyring(g, c.File)
+	if err != nil {
+		return err
+	}
+	if err := c.write(g, keyring, passphrase); err != nil {
+		return err
+	}
+	inDataDirectory := preferClusterOfKeyring(g, selected, &c.ClusterFlags, c.File)
+	expectsCluster := inDataDirectory || namesCluster(selected) || len(c.Metadata) > 0
+	if err := c.record(g, keyring); err != nil && expectsCluster {
+		fmt.Fprintf(g.Stderr, "warning: the copy is written, but the cluster has not recorded the export: %v\n", err)
+	}
+	return nil
+}
+
+func (c *keyringExportCommand) write(g *cli.Global, keyring *encryption.Keyring, passphrase string) error {
+	if c.Copy != "-" && cli.FollowLinks(c.Copy) == cli.FollowLinks(c.File) {
+		return cli.Misused("the copy would replace the keyring %s: choose another file", c.File)
+	}
+	directory := filepath.Dir(c.Copy)
+	if c.Copy == "-" {
+		directory = "" // the working directory may be read-only
+	}
+	host, err := cli.OpenHost(g, "console", directory)
+	if err != nil {
+		return err
+	}
+	defer host.Tasks.Stop()
+	content, err := keyring.Export(host.Random, passphrase)
+	if err != nil {
+		return err
+	}
+	if c.Copy == "-" {
+		_, err = g.Stdout.Write(content)
+		return err
+	}
+	if err := identity.WriteFile(host.Disk, filepath.Base(c.Copy), content); err != nil {
+		return fmt.Errorf("write %s: %w", c.Copy, err)
+	}
+	return nil
+}
+
+// record tells the catalog which keys have a copy now. The fingerprints mean nothing to a cluster with other keys.
+func (c *keyringExportCommand) record(g *cli.Global, keyring *encryption.Keyring) error {
+	if c.Copy != "-" {
+		if data := cli.DataDirectoryAround(g, cli.FollowLinks(c.Copy)); data != "" {
+			return fmt.Errorf("it would be lost with the data directory %s", data)
+		}
+	}
+	admin, err := access.Open(g, &c.ClusterFlags)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	ctx, cancel := context.WithTimeout(admin.Host.Tasks.Context(), recordTimeout)
+	defer cancel()
+	if err := requirePassphraseLevel(ctx, admin); isBelowPassphraseLevel(err) {
+		return nil // such a cluster does not ask for an export
+	} else if err != nil {
+		return err
+	}
+	return admin.Client.NoteBackup(ctx,
+		catalog.BackupNote{Step: catalog.KeyringExported, Fingerprints: keyring.Fingerprints()})
+}
+
+// ReadExportedKeyring decrypts a file of "chasqui keyring export".
+func ReadExportedKeyring(g *cli.Global, file, passphraseFile string) (*encryption.Keyring, error) {
+	if file == cli.StandardInput && passphraseFile == cli.StandardInput {
+		return nil, cli.Misused("the copy and the passphrase cannot both come from standard input")
+	}
+	content, err := cli.ReadText(g, file)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	passphrase, saved, err := (&PassphraseFlag{passphraseFile}).Text(g)
+	if err != nil {
+		return nil, err
+	}
+	keyring, err := encryption.Import(file, string(content), passphrase)
+	if err != nil && saved != passphrase {
+		keyring, err = encryption.Import(file, string(content), saved)
+	}
+	return keyring, err
+}
