@@ -61,6 +61,8 @@ var (
 			"attribute "+protectionAttribute+" to false first.")
 	errCrossOrigin = apierror.New(apierror.AccessDenied,
 		"Cross-origin requests are not allowed. To allow an origin, start chasqui with --allow-origin.")
+	errNotScheduleOwner = apierror.New(apierror.AccessDenied, "A schedule with this name belongs to another user or "+
+		"role. Choose another name, or delete that schedule first with: chasqui schedule rm")
 	errTooManyQueues    = apierror.New(apierror.OverLimit, "The maximum number of queues has been reached.")
 	errUnknownOperation = apierror.New(apierror.UnknownOperation, "The request does not specify a known action.")
 	errBodyTooLarge     = apierror.New(apierror.BodyTooLarge,
@@ -217,6 +219,8 @@ func apiErrorOf(err error) *apierror.Error {
 		return errOverloaded
 	case errors.Is(err, partitions.ErrTooManySchedules):
 		return apierror.New(apierror.OverLimit, "The queue has reached the maximum number of schedules.")
+	case errors.Is(err, partitions.ErrNotScheduleOwner):
+		return errNotScheduleOwner
 	case errors.Is(err, partitions.ErrOverLimit):
 		return errOverLimit
 	case errors.Is(err, partitions.ErrTaskRunning):

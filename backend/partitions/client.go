@@ -81,6 +81,8 @@ var (
 	ErrInvalid = errors.New("partition rejected the command as invalid")
 	// ErrTooManySchedules means that a queue has reached its limit of schedules (recurring messages).
 	ErrTooManySchedules = errors.New("the queue has too many schedules")
+	// ErrNotScheduleOwner means that a new schedule has the name of one that another user or role has created.
+	ErrNotScheduleOwner = errors.New("the schedule belongs to another sender")
 )
 
 // MissingKeysError means that a receive found only messages that the receiver cannot decrypt.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -91,6 +92,25 @@ func (p *partition) startSchedule(s *Send, c *content) Sent {
 	p.schedules = append(slices.Clone(p.schedules), added)
 	p.enqueue(&m)
 	return Sent{MessageID: s.MessageID, Seq: m.seq}
+}
+
+// isScheduleOfOther reports whether the recurring message s would replace the schedule of another user or role.
+func (p *partition) isScheduleOfOther(s *Send) bool {
+	if p.level < feature.ScheduleOwners {
+		return false
+	}
+	name := scheduleName(s.Schedule)
+	at := slices.IndexFunc(p.schedules, func(other schedule) bool { return scheduleName(other.rule) == name })
+	if at < 0 {
+		return false
+	}
+	return ownerOf(p.mustGet(p.schedules[at].seq).content.senderID) != ownerOf(s.SenderID)
+}
+
+// ownerOf returns the account, user or role in a Send.SenderID. The session of a role sends as "roleID:sessionName".
+func ownerOf(senderID string) string {
+	owner, _, _ := strings.Cut(senderID, ":")
+	return owner
 }
 
 // scheduleName returns the first line of a rule.

@@ -55,16 +55,18 @@ const (
 	// MovesPaused means that moves between queues are paused during a backup (backup_pause.go). Nothing was changed. The
 	// sender must retry later.
 	MovesPaused
+	// NotOwner means that a recurring message was rejected, because a schedule of another sender has its name.
+	NotOwner
 )
 
 // codeMax is the highest code, for the decoder.
-const codeMax = MovesPaused
+const codeMax = NotOwner
 
 // String returns the code's name in test scripts and server logs.
 func (c Code) String() string {
 	names := [...]string{"ok", "need-settings", "stale-settings", "queue-dropped", "stale-session", "over-limit",
 		"handle-expired", "not-in-flight", "visibility-too-long", "overloaded", "bad-command",
-		"task-running", "no-such-task", "elsewhere", "withheld"}
+		"task-running", "no-such-task", "elsewhere", "withheld", "not-owner"}
 	if int(c) < len(names) {
 		return names[c]
 	}

@@ -71,6 +71,9 @@ func (p *partition) store(s *Send, c *content) Sent {
 	if !p.allowsDelay(s) {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
+	if s.Schedule != "" && p.isScheduleOfOther(s) {
+		return Sent{MessageID: s.MessageID, Code: NotOwner}
+	}
 	c.set(s, p.internSender(s.SenderID))
 	if s.Schedule != "" {
 		return p.startSchedule(s, c) // a recurring message (delay_schedule.go)

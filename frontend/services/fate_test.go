@@ -152,6 +152,7 @@ var allErrors = map[string]errorRow{
 	"metadata.ErrNotRestorable": {fate: foreign}, "metadata.ErrNameTaken": {fate: foreign},
 	"partitions.ErrTaskRunning": {fate: foreign}, "partitions.ErrNoSuchTask": {fate: foreign},
 	"partitions.ErrTaskEnded": {fate: foreign}, "partitions.ErrTooManySchedules": {fate: foreign},
+	"partitions.ErrNotScheduleOwner": {fate: foreign},
 	// Users, backups, and the start of a host.
 	"metadata.ErrIdentityExists": {fate: foreign}, "metadata.ErrNoSuchIdentity": {fate: foreign},
 	"metadata.ErrInUse": {fate: foreign}, "metadata.ErrTooManyKeys": {fate: foreign},
