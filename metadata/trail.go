@@ -163,7 +163,7 @@ func RecordOf(e *catalog.Event) *EventRecord {
 	}
 
 	// The parameters are the changed values, and the names of the changed object.
-	maps.Copy(r.RequestParameters, e.Changed)
+	maps.Copy(r.RequestParameters, e.ShownChanges())
 	addParameter := func(name, value string) {
 		if value != "" {
 			r.RequestParameters[name] = value

@@ -305,7 +305,8 @@ func (r *restoring) describe(q, present *catalog.Queue) {
 	topic, _ := catalog.ParseTopicRecord(q.Name)
 	urls := r.suspended(q, present)
 	add(&d.Unpushed, name, urls.PushUrl != "" && topic == "")
-	add(&d.Unfed, urls.PushUrl+" (topic "+topic+")", urls.PushUrl != "" && catalog.IsHTTPSubscription(q.Name))
+	subscriber := catalog.RedactURL(urls.PushUrl) + " (topic " + topic + ")"
+	add(&d.Unfed, subscriber, urls.PushUrl != "" && catalog.IsHTTPSubscription(q.Name))
 	add(&d.Unfetched, name, urls.SourceUrl != "")
 	add(&d.Ended, name, q.LogID != 0 && topic == "" && r.once(q) && r.filled[q.ID] == r.choices.AtMostOnce)
 	add(&d.Emptied, name, q.LogID == 0 && topic == "" && r.empties(q) && !r.filled[q.ID])

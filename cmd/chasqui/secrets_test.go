@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,6 +103,16 @@ var allSecrets = []secretRow{
 		},
 		works: func(k *keeping) error { return k.hears(k.heardSoFar(), "ReceiveMessage", "AKIAELSEWHERE") },
 		named: `chasqui (queue set fed .*)`, replace: replaceWith(keyElsewhere)},
+	{name: "password of a subscriber", origins: []string{"password.go loginSettings"},
+		make: func(k *keeping) {
+			k.run("topic create guarded", "topic subscribe guarded "+k.subscriber)
+			require.NoError(k.t, soon(k.confirmed.Load))
+		},
+		works: func(k *keeping) error {
+			return k.hears(0, k.send("topic publish guarded"), "Basic YW5uOmh1bnRlcjI=")
+		},
+		named:   `chasqui (topic subscribe guarded) URL`,
+		replace: func(k *keeping, step string) { k.run(step + " " + k.subscriber) }},
 	webhookOf("queue"), webhookOf("topic"),
 }
 
@@ -178,6 +190,7 @@ func TestEverySecretOutlivesChangesOfTheKeyring(t *testing.T) {
 	k := &keeping{t: t, hooks: map[string]string{}, version: "v1:"}
 	outside := httptest.NewServer(k)
 	defer outside.Close()
+	k.startSubscriber()
 	token := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(token, []byte("token"), 0o600))
 	dev := devOf(t, "--slots=1", "--auth=on", "--plain-sessions", "--push-allow=127.0.0.1/32", "--admin="+freeAddress(t),
@@ -266,6 +279,8 @@ type keeping struct {
 	url, data, address string
 	key, session       [2]string
 	token, link        string
+	subscriber         string            // a URL with a password
+	confirmed          atomic.Bool       // by the subscriber
 	hooks              map[string]string // addresses
 	sent               int
 
@@ -297,6 +312,26 @@ func (k *keeping) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"Attributes": map[string]string{"ApproximateNumberOfMessages": "0", "ApproximateNumberOfMessagesDelayed": "0",
 				"ApproximateNumberOfMessagesNotVisible": "0"}}))
 	}
+}
+
+// startSubscriber starts an HTTPS server that confirms subscriptions, and makes this process trust it.
+func (k *keeping) startSubscriber() {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Sns-Message-Type") != "SubscriptionConfirmation" {
+			k.ServeHTTP(w, r)
+			return
+		}
+		var asked struct{ SubscribeURL string }
+		assert.NoError(k.t, json.NewDecoder(r.Body).Decode(&asked))
+		assert.NoError(k.t, k.posts(asked.SubscribeURL, ""))
+		k.confirmed.Store(true)
+	}))
+	k.t.Cleanup(server.Close)
+	trusted := filepath.Join(k.t.TempDir(), "trusted.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	require.NoError(k.t, os.WriteFile(trusted, certificate, 0o600))
+	k.t.Setenv("SSL_CERT_FILE", trusted)
+	k.subscriber = "https://ann:hunter2@" + server.Listener.Addr().String() + "/hook"
 }
 
 func (k *keeping) setVersions(version, earlier string) {

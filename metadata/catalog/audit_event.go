@@ -90,7 +90,8 @@ type Event struct {
 	// about a queue, it has only the queue's account.
 	Queue string
 	IdentityID
-	// Changed has the new values by name. A long value is replaced by its size and hash. Secrets are never included.
+	// Changed has the new values by name. A long value is replaced by its size and hash. Secrets are never included,
+	// but URLs may have tokens: see ShownChanges.
 	Changed map[string]string
 	Actor   Actor
 }

@@ -71,6 +71,7 @@
 // The files of a feature share a prefix:
 //
 //	audit_event.go      the audit event that describes a change
+//	redact.go           hides the tokens in URLs from audit records
 //	audit_trail.go      the store of audit events
 //	audit_removal.go    events about messages that an operator has removed
 //	backup.go           the progress of backups and restores

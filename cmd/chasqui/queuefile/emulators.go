@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/metadata/catalog"
 )
 
 // What people have for the emulators of SQS and SNS.
@@ -139,9 +140,8 @@ func readSNS(path string, text []byte) (*File, error) {
 			case "FilterPolicyScope":
 				one.OfBody = value == "MessageBody"
 			default:
-				file.Warnings = append(
-					file.Warnings, fmt.Sprintf("%s: %s of %s has no effect", topic.Name, name, one.Subscriber),
-				)
+				subscriber := catalog.RedactURL(one.Subscriber)
+				file.Warnings = append(file.Warnings, fmt.Sprintf("%s: %s of %s has no effect", topic.Name, name, subscriber))
 			}
 		}
 		topic.Subscriptions = append(topic.Subscriptions, one)
@@ -157,7 +157,7 @@ func readSNS(path string, text []byte) (*File, error) {
 
 // getsNothing says that a subscriber is none here.
 func getsNothing(endpoint string) string {
-	return endpoint + " receives nothing, because topics deliver only to queues and HTTP servers"
+	return catalog.RedactURLs(endpoint) + " receives nothing, because topics deliver only to queues and HTTP servers"
 }
 
 // subscriberIn returns the queue or the URL that an address of Apache Camel names, or "" if it is something else.

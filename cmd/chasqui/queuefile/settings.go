@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/metadata/catalog"
 )
 
 // Setting is a setting of the whole server that a file has beside its queues.
@@ -62,7 +63,10 @@ func (f *File) addSettingsOfARN(position, arn string) {
 }
 
 // below returns an error about the value of a key. The key begins the message, and leads to the line.
-func below(key string, err error) error { return cli.AtKey(key, fmt.Errorf("%s: %w", key, err)) }
+// It may be the URL of a subscriber, whose secrets must not get into the log of a server that reads the file.
+func below(key string, err error) error {
+	return cli.AtKey(key, fmt.Errorf("%s: %w", catalog.RedactURL(key), err))
+}
 
 // yamlFile is a file in YAML or JSON, for messages that name its lines.
 type yamlFile struct {

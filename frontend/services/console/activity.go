@@ -99,12 +99,9 @@ func (c *Console) trailOf(ctx context.Context, account string) ([]*catalog.Event
 func eventOf(e *catalog.Event) eventView {
 	r := metadata.RecordOf(e)
 	var details []string
-	for _, name := range slices.Sorted(maps.Keys(e.Changed)) {
-		value := e.Changed[name]
-		if name == "PushUrl" {
-			value = withoutToken(value)
-		}
-		details = append(details, name+" "+value)
+	values := e.ShownChanges()
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		details = append(details, name+" "+values[name])
 	}
 	who := cmp.Or(r.UserIdentity.UserName, r.UserIdentity.ARN, r.UserIdentity.AccessKeyID)
 	if who == "" {

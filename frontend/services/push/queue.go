@@ -44,6 +44,7 @@ type queue struct {
 	ended    chan struct{} // has room for one: a request has ended
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
 	next     time.Time     // when a subscriber with a limited rate may get more; only run uses it
+	sealAt   time.Time     // when sealPassword may try again; only run uses it
 	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
 	overdue bool
 	// probation counts the receives with messages that still need a rehearsal; only run uses it.
@@ -122,6 +123,7 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	if record.Attributes.PushUrl == "" { // push was switched off, and the next round ends this loop
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
+	q.sealPassword(ctx, record)
 	if q.isGone(record) {
 		q.host.Problems.Note(health.PushStopped, q.key.Account+"/"+q.key.Name,
 			"its server responded with 410 (Gone), so it gets no more messages")
@@ -238,6 +240,21 @@ func (q *queue) reserve(ctx context.Context, record *catalog.Queue, size, most i
 
 // release returns room.
 func (q *queue) release(record *catalog.Queue, bytes int) { q.room.give(q.holderOf(record), bytes) }
+
+// sealRetry is the time after which a failed encryption of a subscriber's password is tried again.
+const sealRetry = time.Minute
+
+// sealPassword has the password of a subscriber encrypted. That needs the catalog, so a failure must not stop
+// deliveries.
+func (q *queue) sealPassword(ctx context.Context, record *catalog.Queue) {
+	if record.Attributes.PushFormat != catalog.PushTopic || q.host.Clock.Now().Before(q.sealAt) {
+		return
+	}
+	if err := q.topics.SealPassword(ctx, record); err != nil && ctx.Err() == nil {
+		q.sealAt = q.host.Clock.Now().Add(sealRetry)
+		q.host.Log.Warn("cannot encrypt the stored password of a subscriber yet", "error", err)
+	}
+}
 
 // holderOf returns who has the room for messages that were received with a record.
 func (q *queue) holderOf(record *catalog.Queue) holder {

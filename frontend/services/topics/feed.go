@@ -3,7 +3,6 @@ package topics
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"net/http"
 	"slices"
@@ -501,8 +500,12 @@ func (s *Service) post(
 		"X-Amz-Sns-Message-Type": {envelope.Type}, "X-Amz-Sns-Message-Id": {m.id},
 		"X-Amz-Sns-Topic-Arn": {sub.arn.OfTopic().String()},
 	}
-	if login := sub.settings[subscriptionBasicAuth]; login != "" {
-		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
+	authorization, err := s.authorization(ctx, sub)
+	if err != nil {
+		return unsent(err)
+	}
+	if authorization != "" {
+		header.Set("Authorization", authorization)
 	}
 	body := envelope.JSON()
 	if m.kind != kindConfirm {

@@ -76,6 +76,7 @@ func (s *Service) getSubscriptionAttributes(
 	shown := maps.Clone(one.settings)
 	for _, name := range []string{
 		subscriptionToken, subscriptionUntil, subscriptionBaseURL, subscriptionAsked, subscriptionBasicAuth,
+		subscriptionSealedAuth,
 	} {
 		delete(shown, name)
 	}

@@ -39,8 +39,10 @@ const (
 	subscriptionBaseURL = "Base"
 	// subscriptionAsked is when an endpoint got a message with a link that has a secret.
 	subscriptionAsked = "Asked"
-	// subscriptionBasicAuth is the user and the password of an HTTPS server. The endpoint is stored without the password.
-	subscriptionBasicAuth = "Login"
+	// subscriptionSealedAuth is the encrypted Authorization header of an HTTPS server (password.go). Below
+	// feature.SealedPasswords, subscriptionBasicAuth has the user and the password instead.
+	subscriptionSealedAuth = "SealedLogin"
+	subscriptionBasicAuth  = "Login"
 )
 
 const (
@@ -107,6 +109,10 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	if err := cmp.Or(s.checkTaker(ctx, t, subscriber), s.checkTaker(ctx, t, deadLetter)); err != nil {
 		return nil, err
 	}
+	stored, err := s.loginSettings(ctx, t.record.Account, t.arn.Topic, login)
+	if err != nil {
+		return nil, err
+	}
 	for _, known := range t.subscriptions {
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue
@@ -129,9 +135,11 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if err := cmp.Or(s.resume(ctx, known), s.partitions.Join(ctx, known.record)); err != nil {
 			return nil, err
 		}
-		if known.settings[subscriptionBasicAuth] != login {
+		hasLogin := known.settings[subscriptionBasicAuth] == stored[subscriptionBasicAuth] &&
+			known.settings[subscriptionSealedAuth] == stored[subscriptionSealedAuth]
+		if !hasLogin {
 			err := s.changeSettings(ctx, known.arn, func(present settings) error {
-				present[subscriptionBasicAuth] = login
+				maps.Copy(present, stored)
 				return nil
 			})
 			if err != nil {
@@ -146,8 +154,9 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		return subscribed(known, q.ReturnSubscriptionArn), nil
 	}
 	set := maps.Clone(given)
+	maps.Copy(set, stored)
 	maps.Copy(set, settings{
-		subscriptionProtocol: q.Protocol, subscriptionEndpoint: endpoint, subscriptionBasicAuth: login,
+		subscriptionProtocol: q.Protocol, subscriptionEndpoint: endpoint,
 		subscriptionOwner:     cmp.Or(c.Account, owner),
 		subscriptionPrincipal: cmp.Or(c.ARN, "arn:aws:iam::"+c.Account+":user/anonymous"),
 	})

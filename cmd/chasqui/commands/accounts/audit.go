@@ -155,8 +155,9 @@ func auditRow(w io.Writer, e *catalog.Event, record *metadata.EventRecord) []str
 		of = "queue " + of
 	}
 	var changed []string
-	for _, name := range slices.Sorted(maps.Keys(e.Changed)) {
-		changed = append(changed, cli.Printable(name)+"="+cli.Printable(e.Changed[name]))
+	values := e.ShownChanges()
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		changed = append(changed, cli.Printable(name)+"="+cli.Printable(values[name]))
 	}
 	return []string{cli.TimeFor(w, record.EventTime), cli.Printable(who), cmp.Or(record.SourceIPAddress, "unknown"),
 		e.Name, of,

@@ -13,6 +13,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/encryption"
+	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -198,8 +199,12 @@ func listLostSecrets(ctx context.Context, a *access.Admin, keyring *encryption.K
 	keys := encryption.NewDataKeys(a.Host, a.Client, keyring, nil)
 	defer keys.Close()
 	for _, record := range records {
+		errs := []error{topics.CheckPassword(ctx, keys, record)}
 		for _, name := range secretsOf(record) {
 			_, err := keys.DecryptSetting(ctx, record, name)
+			errs = append(errs, err)
+		}
+		for _, err := range errs {
 			if errors.Is(err, encryption.ErrCannotDecrypt) {
 				fmt.Fprintln(steps, err)
 			} else if err != nil {

@@ -14,6 +14,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/cmd/chasqui/queuefile/hocon"
+	"chasqui/metadata/catalog"
 )
 
 type applyCommand struct {
@@ -141,8 +142,29 @@ func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
 	s.Transport.Proxy = nil
 	connect(s.Transport)
 	defer s.Transport.CloseIdleConnections()
-	return apply(ctx, &s, g, file, false)
+
+	// The output becomes part of a server's log, which must not have the tokens in the URLs of subscribers.
+	var stdout, stderr strings.Builder
+	buffered := *g
+	buffered.Stdout, buffered.Stderr = &stdout, &stderr
+	err := apply(ctx, &s, &buffered, file, false)
+	for line := range strings.Lines(stderr.String()) {
+		fmt.Fprint(g.Stderr, catalog.RedactURLs(line))
+	}
+	for line := range strings.Lines(stdout.String()) {
+		fmt.Fprint(g.Stdout, catalog.RedactURLs(line))
+	}
+	if err != nil {
+		return redactedError{err}
+	}
+	return nil
 }
+
+// redactedError is an error without the tokens in its URLs.
+type redactedError struct{ cause error }
+
+func (e redactedError) Error() string { return catalog.RedactURLs(e.cause.Error()) }
+func (e redactedError) Unwrap() error { return e.cause }
 
 // applyTimeout bounds each request that applies declared queues.
 const applyTimeout = 10 * time.Second
