@@ -3,19 +3,23 @@ package frontend
 import (
 	"fmt"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
+
+	"chasqui/frontend/auth"
+	"chasqui/frontend/webpage"
 )
 
 // This file protects the queues from malicious web pages. A browser lets any page send GET and POST requests to any
 // address that its machine reaches, including localhost. So a page on the internet could use the queues of a developer
-// or of a company's network. Two rules prevent that:
+// or of a company's network. Three rules prevent that:
 //
 //   - A request from a page of another origin is rejected, unless Config.AllowOrigins lists the origin.
 //   - A request for an unknown host name is rejected, if Config.AllowHosts is set. Otherwise an attacker could point a
 //     name at this server, so that the attacker's page seems to have the same origin (DNS rebinding).
+//   - An unsigned request from a browser is rejected unless both its origin and its host name are known to be harmless
+//     (package webpage).
 //
 // http.CrossOriginProtection is not enough, because it allows all GET requests, and SQS actions can be sent by GET.
 
@@ -29,11 +33,11 @@ const (
 	corsMaxAge = "7200"
 )
 
-// checkOrigin returns an error if a request breaks one of the two rules. For an allowed origin, it sets the CORS fields
-// in the response's header.
+// checkOrigin returns an error if a request breaks one of the first two rules. For an allowed origin, it sets the CORS
+// fields in the response's header.
 func (s *Server) checkOrigin(header http.Header, r *http.Request) error {
 	if !s.config.allowsHost(r.Host) {
-		return foreignHost(hostName(r.Host))
+		return foreignHost(r.Host)
 	}
 	origin := r.Header.Get("Origin")
 	if origin == "" {
@@ -75,33 +79,42 @@ func (s *Server) servePreflight(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// allowsHost reports whether a request may have this Host header. Besides the configured names, it allows what an
-// attacker cannot rebind: IP addresses, and names that nobody can register. Containers reach their host by such names,
-// for example host.docker.internal.
-func (c *Config) allowsHost(host string) bool {
-	if len(c.AllowHosts) == 0 || slices.Contains(c.AllowHosts, AnyHost) {
-		return true
+// checkBrowser returns an error if a browser may have sent an unsigned request for a foreign page, although checkOrigin
+// has found no proof of that.
+func (s *Server) checkBrowser(r *http.Request) error {
+	if !webpage.IsFromBrowser(r) || slices.Contains(s.config.AllowOrigins, r.Header.Get("Origin")) || s.needsSecret(r) {
+		return nil
 	}
-	name := hostName(host)
-	if _, err := netip.ParseAddr(name); err == nil || name == "" { // a browser never sends an empty Host
-		return true
+	if s.config.OwnHosts().MayBeRebound(r.Host) {
+		return foreignHost(r.Host)
 	}
-	if name == "localhost" || strings.HasSuffix(name, ".localhost") || strings.HasSuffix(name, ".internal") {
-		return true
+	if webpage.MayBeForeign(r) {
+		return errFromBrowser
 	}
-	public, err := url.Parse(c.PublicURL)
-	if err == nil && name == hostName(public.Host) {
-		return true
-	}
-	return slices.ContainsFunc(c.AllowHosts, func(allowed string) bool { return strings.EqualFold(allowed, name) })
+	return nil
 }
 
-// hostName returns the name or address in a request's Host header, in lower case and without port and brackets.
-func hostName(host string) string {
-	if i := strings.LastIndexByte(host, ':'); i >= 0 && !strings.HasSuffix(host, "]") {
-		host = host[:i]
+// needsSecret reports whether a request will be rejected unless its signature is valid, as for a presigned URL.
+func (s *Server) needsSecret(r *http.Request) bool {
+	if s.identities == nil {
+		return false
 	}
-	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+	claim, err := auth.Parse(r, s.host.Clock.Now())
+	return err != nil || claim.KeyID != ""
+}
+
+// allowsHost reports whether any client may use this Host header.
+func (c *Config) allowsHost(host string) bool {
+	return len(c.AllowHosts) == 0 || c.OwnHosts().Includes(host)
+}
+
+// OwnHosts returns the host names that the operator has given to the server: AllowHosts, and the host of PublicURL.
+func (c *Config) OwnHosts() webpage.Hosts {
+	hosts := slices.Clone(c.AllowHosts)
+	if public, err := url.Parse(c.PublicURL); err == nil && public.Host != "" {
+		hosts = append(hosts, webpage.HostName(public.Host))
+	}
+	return hosts
 }
 
 // validateOrigin returns an error unless text is an origin as browsers send it.

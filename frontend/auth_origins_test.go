@@ -11,7 +11,9 @@ const appPage = "https://app.example.org"
 
 // Web pages cannot use the service by any method, unless their origin is listed.
 func TestForeignWebPages(t *testing.T) {
-	s := newWorld(t).frontend(t, func(c *Config) { c.AllowOrigins = []string{appPage} })
+	s := newWorld(t).frontend(t, func(c *Config) {
+		c.AllowOrigins, c.AllowHosts = []string{appPage}, []string{"sqs.test"}
+	})
 	for name, test := range map[string]struct {
 		header []string
 		want   int
@@ -25,6 +27,7 @@ func TestForeignWebPages(t *testing.T) {
 		"form of a page":    {[]string{"Origin", "https://evil.example"}, 403},
 		"another port":      {[]string{"Origin", "http://sqs.test:3000"}, 403},
 		"sandboxed page":    {[]string{"Origin", "null"}, 403},
+		"unmarked image":    {[]string{"User-Agent", "Mozilla/5.0"}, 403},
 		"almost listed":     {[]string{"Origin", appPage + ".evil.example"}, 403},
 	} {
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
@@ -35,6 +38,18 @@ func TestForeignWebPages(t *testing.T) {
 	}
 	require.Contains(t, s.Failure(s.Send("ListQueues", "{}", "Origin", "https://evil.example")),
 		"--allow-origin=https://evil.example")
+}
+
+// With authentication, a browser may open a presigned URL, but cannot use what a policy allows to everybody.
+func TestBrowsersMustSignTheirRequests(t *testing.T) {
+	_, root, _, _ := protected(t, newWorld(t))
+	const path = "/?Action=ListQueues"
+	unsigned := root.Client.Ask(http.MethodGet, path, nil, "Authorization", "", "User-Agent", "Mozilla/5.0")
+	require.Contains(t, string(unsigned.Body), "--allow-host=sqs.test")
+	presigned := root.Client.Ask(http.MethodGet, path+"&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Signature=0", nil,
+		"Authorization", "", "User-Agent", "Mozilla/5.0")
+	require.NotContains(t, string(presigned.Body), "--allow-host", "its signature decides")
+	require.GreaterOrEqual(t, presigned.Status, http.StatusBadRequest)
 }
 
 // The AWS SDK for browsers asks for permission first, and can read the header fields that it needs.

@@ -8,6 +8,7 @@ import (
 
 	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
+	"chasqui/frontend/webpage"
 )
 
 // Config is the configuration of a Server. The zero value is not valid: start from DefaultConfig.
@@ -31,8 +32,8 @@ type Config struct {
 	// AllowOrigins are the origins of web pages that may use the service, such as "https://app.example.org".
 	AllowOrigins []string
 	// AllowHosts are the host names that a request's Host header may have. IP addresses, localhost, names that end in
-	// ".localhost" or ".internal", and the host of PublicURL are always allowed. If the list is empty or contains AnyHost,
-	// every name is allowed.
+	// ".localhost" or ".internal", and the host of PublicURL are always allowed. If the list is empty, only browsers are
+	// restricted (checkBrowser).
 	AllowHosts []string
 
 	// AccessLog says which requests are logged.
@@ -89,7 +90,7 @@ const (
 )
 
 // AnyHost in Config.AllowHosts allows every name.
-const AnyHost = "*"
+const AnyHost = webpage.AnyHost
 
 // DefaultConfig returns a valid configuration. It accepts requests for any host name.
 func DefaultConfig() Config {

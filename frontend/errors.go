@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/webpage"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
 )
@@ -61,6 +62,8 @@ var (
 			"attribute "+protectionAttribute+" to false first.")
 	errCrossOrigin = apierror.New(apierror.AccessDenied,
 		"Cross-origin requests are not allowed. To allow an origin, start chasqui with --allow-origin.")
+	errFromBrowser = apierror.New(apierror.AccessDenied, "Unsigned requests from web browsers are not allowed, because "+
+		"any web page can cause them. Use curl or an SDK, or allow the origin of your page with --allow-origin.")
 	errNotScheduleOwner = apierror.New(apierror.AccessDenied, "A schedule with this name belongs to another user or "+
 		"role. Choose another name, or delete that schedule first with: chasqui schedule rm")
 	errTooManyQueues    = apierror.New(apierror.OverLimit, "The maximum number of queues has been reached.")
@@ -157,12 +160,10 @@ func foreignOrigin(origin string) error {
 		" are not allowed. To allow them, start chasqui with --allow-origin="+origin)
 }
 
-// foreignHost is the error for a request whose Host header has an unknown name. Rejecting it protects a server on a
-// loopback address against DNS rebinding, by which a web page could send requests to that server.
-func foreignHost(name string) error {
-	return apierror.New(apierror.AccessDenied, "The host name "+name+
-		" is not allowed. Unknown Host headers are rejected to prevent DNS rebinding attacks. To allow this name, "+
-		"start chasqui with --allow-host="+name)
+// foreignHost is the error for a request whose Host header has an unknown name. Rejecting it protects a server without
+// authentication against DNS rebinding, by which a web page could send requests to that server.
+func foreignHost(host string) error {
+	return apierror.New(apierror.AccessDenied, webpage.RejectedHost(host))
 }
 
 func invalidAction(name string) error {

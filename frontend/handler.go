@@ -133,6 +133,13 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 	if s.servePreflight(w, r) || s.serveRegisteredPage(w, r) || serveByRoutes(s.services.routes, w, r) {
 		return true, nil
 	}
+	// The pages above have no effect and no secret, and some monitors call them with the headers of a browser.
+	if err := s.checkBrowser(r); err != nil {
+		if s.services.allowsCrossOrigin(r) {
+			return false, nil
+		}
+		return false, err
+	}
 	if r.URL.Path == queueMetricsPath && r.Method == http.MethodGet {
 		s.serveQueueMetrics(w, r)
 		return true, nil

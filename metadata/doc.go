@@ -70,6 +70,7 @@
 //	served.go         counts of requests
 //	declines.go       background work that a frontend cannot do
 //	logouts.go        logouts from the web console
+//	logoutstore.go    how frontends store them at the metadata hosts
 //	stored.go         stored bytes, for storage quotas
 //	cells.go          reports about cells (further groups of backend hosts)
 //	shardreport.go    reports about shards of the catalog

@@ -10,12 +10,11 @@ import (
 
 // A login at the web console is a signed cookie that every frontend accepts, so every frontend must learn of a logout.
 // Each frontend sends the logouts that it knows in its heartbeat, and the leader of the metadata hosts responds with
-// those of all frontends. Nothing is written to disk: a logout is remembered as long as one frontend or metadata host
-// keeps running.
+// those of all frontends. LogoutStore keeps them through restarts.
 
 const (
 	// A logout is stored as the Login that it has ended. loginsMax bounds these logins in a heartbeat, and logoutsKeptMax
-	// bounds those that a frontend remembers. Above a limit, the logins that expire first are dropped.
+	// bounds those that a frontend remembers. Above a limit, the logins that expire first are dropped. See Ended.
 	loginsMax      = 500
 	logoutsKeptMax = 10_000
 )
@@ -42,20 +41,22 @@ type Logouts struct {
 	loggedOut Logins
 }
 
-// Add records that these logins were logged out.
-func (l *Logouts) Add(logins ...Login) {
+// Add records that these logins were logged out. It reports whether that has changed the set.
+func (l *Logouts) Add(logins ...Login) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	isNew := func(login Login) bool { return !l.has(login) }
-	if slices.ContainsFunc(logins, isNew) {
+	changed = slices.ContainsFunc(logins, func(login Login) bool { return !l.has(login) })
+	if changed {
 		all := slices.Concat(l.loggedOut, logins)
 		slices.Sort(all)
 		all = slices.Compact(all)
 		l.loggedOut = all[max(0, len(all)-logoutsKeptMax):]
 	}
+	return changed
 }
 
-// Ended reports whether a login has expired, or was logged out.
+// Ended reports whether a login has expired, or was logged out. A full set has dropped its oldest logouts, so all
+// logins before its first one count as logged out. Otherwise a flood of logouts would revive a stolen cookie.
 func (l *Logouts) Ended(login Login, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,7 +66,8 @@ func (l *Logouts) Ended(login Login, now time.Time) bool {
 
 func (l *Logouts) has(login Login) bool {
 	_, found := slices.BinarySearch(l.loggedOut, login)
-	return found
+	mayBeDropped := len(l.loggedOut) == logoutsKeptMax && login < l.loggedOut[0]
+	return found || mayBeDropped
 }
 
 // Latest returns the logouts for a heartbeat. It includes logins that have expired by this host's clock, because other
@@ -74,4 +76,19 @@ func (l *Logouts) Latest() Logins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.loggedOut[max(0, len(l.loggedOut)-loginsMax):]
+}
+
+// All returns all logouts. The result must not be changed.
+func (l *Logouts) All() AllLogins {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return AllLogins(l.loggedOut)
+}
+
+// AllLogins is a list like Logins, but long enough for a complete set of Logouts.
+type AllLogins []Login
+
+// Fields encodes or decodes the list.
+func (l *AllLogins) Fields(f *msgpack.Fields) {
+	msgpack.List(f, l, logoutsKeptMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
 }

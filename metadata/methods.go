@@ -46,6 +46,9 @@ const (
 	MethodHeartbeat rpc.Method = 23
 	// MethodAnnounce is the heartbeat of a frontend or a balancer: EdgeInfo -> EdgeResponse. Any host.
 	MethodAnnounce rpc.Method = 31
+	// MethodLogouts stores logouts from the web console, and returns all that are stored: AllLogins -> AllLogins. Any
+	// host.
+	MethodLogouts rpc.Method = 49
 	// MethodReport reports on a cell (a further group of backend hosts): CellReport -> CellResponse. Any host.
 	MethodReport rpc.Method = 39
 	// MethodShards reports on the shards that the sender leads: ShardReports -> empty. Any host.

@@ -5,10 +5,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"path/filepath"
 	"time"
 
@@ -36,7 +38,7 @@ type consoleCommand struct {
 // Help is shown by chasqui console --help.
 func (*consoleCommand) Help() string {
 	return `Any user who can read the keyring can log in, because the keyring decrypts every message anyway. The link is
-valid for 12 hours. Keep it secret: without --read-only, it grants all permissions.
+valid for 12 hours, or until a logout. Keep it secret: without --read-only, it grants all permissions.
 
 Examples:
 
@@ -74,7 +76,8 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 	if c.Admin == "" && system.Data != "" {
 		admin = answering(g, host, system.Data, admin)
 	}
-	_, err = fmt.Fprintln(g.Stdout, daemon.ConsoleLink(host, admin, keyring, true, c.ReadOnly))
+	hasTLS := !cli.IsLoopback(cli.LocalAddress(admin)) && speaksTLS(host, admin)
+	_, err = fmt.Fprintln(g.Stdout, daemon.ConsoleLink(host, admin, hasTLS, keyring, c.ReadOnly))
 	return err
 }
 
@@ -120,4 +123,19 @@ func answers(host node.Host, address string) bool {
 	}
 	_, err = conn.Read(make([]byte, 1))
 	return err == nil
+}
+
+// speaksTLS reports whether the server at an address shows a certificate. Whether that is trusted is up to the browser.
+func speaksTLS(host node.Host, address string) bool {
+	ctx, cancel := context.WithTimeout(host.Tasks.Context(), answerTime)
+	defer cancel()
+	conn, err := host.Network.Dial(ctx, address)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	name, _, _ := net.SplitHostPort(address) // Dial has checked it
+	err = tls.Client(conn, &tls.Config{ServerName: name, MinVersion: tls.VersionTLS12}).HandshakeContext(ctx)
+	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return err == nil || isUntrusted
 }

@@ -179,7 +179,8 @@ func (s *source) addRoutes(facts map[string][]string) {
 				if !ok {
 					return true
 				}
-				if method, ok := call.Fun.(*ast.SelectorExpr); ok && strings.EqualFold(method.Sel.Name, "handle") {
+				method, ok := call.Fun.(*ast.SelectorExpr)
+				if ok && strings.EqualFold(strings.TrimSuffix(method.Sel.Name, "Public"), "handle") {
 					if pattern := p.TypesInfo.Types[call.Args[0]].Value; pattern != nil {
 						facts["admin "+constant.StringVal(pattern)] = nil
 					}

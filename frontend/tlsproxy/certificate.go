@@ -71,6 +71,18 @@ func openCertificates(host node.Host, files Files, read func(path string) ([]byt
 	return c, nil
 }
 
+// ServerConfig returns a TLS configuration for another server with the proxy's certificate. Like the proxy, it follows
+// changes of the files, until the tasks of host stop.
+func ServerConfig(host node.Host, files Files, read func(path string) ([]byte, error)) (*tls.Config, error) {
+	c, err := openCertificates(host, files, read)
+	if err != nil {
+		return nil, err
+	}
+	host.Tasks.Go("watch the certificate", c.watch)
+	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.current.Load().clients, nil }
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: current}, nil
+}
+
 // watch looks at the files until ctx ends.
 func (c *certificates) watch(ctx context.Context) {
 	for node.Wait(ctx, c.host.Clock, lookInterval) == nil {

@@ -101,6 +101,7 @@
 //	cellstatus.go     the status and the problems of cells
 //	shards.go         starting the replicas of shards
 //	shardfiles.go     what a host stores on disk about shards
+//	logouts.go        what it stores about logouts from the web console
 //	shardreports.go   how the leaders of shards report to the other hosts
 //
 // For operators:

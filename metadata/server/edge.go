@@ -49,6 +49,9 @@ func (s *Server) handleEdgeHeartbeat(ctx context.Context, info *metadata.EdgeInf
 		message := fmt.Sprintf("there are %d frontends and balancers, which is the maximum", metadata.EdgeMax)
 		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: message}
 	}
+	if info.Role == metadata.RoleFrontend && s.logouts.Add(info.Logouts...) { // this host has missed MethodLogouts
+		s.storeLogouts(ctx)
+	}
 	// The start time identifies the sender's process, for the detection of crash loops.
 	s.restarts.observe(hostInRole{id: info.ID, role: info.Role}, uint64(info.StartedMs), s.host.Clock.Now())
 
@@ -69,7 +72,7 @@ func (s *Server) leaderResponse(info *metadata.EdgeInfo) *metadata.EdgeResponse 
 		return &metadata.EdgeResponse{}
 	}
 	frontends, totalDemand := s.edge.demand(now.Add(-s.cfg.DeadAfter))
-	response := &metadata.EdgeResponse{FromLeader: true, Frontends: frontends, Logouts: s.edge.logouts.Latest()}
+	response := &metadata.EdgeResponse{FromLeader: true, Frontends: frontends, Logouts: s.logouts.Latest()}
 
 	// If a replica on the frontend's machine is out of sync, Gap is a text that says why. The frontend then fails its
 	// readiness probe (outofsync.go). If there is only one frontend, it gets no Gap, because clients would
@@ -115,8 +118,6 @@ func (s *Server) edgeMembers(now time.Time) metadata.EdgeViews {
 type edgeHosts struct {
 	mu     sync.Mutex // guards latest
 	latest map[edgeKey]edgeHeartbeat
-	// logouts collects the logouts from the web console that frontends have reported, so that all frontends learn of them.
-	logouts metadata.Logouts
 }
 
 // edgeKey identifies a frontend or a balancer. One machine can be both, under the same ID.
@@ -137,10 +138,7 @@ func (e *edgeHosts) recordHeartbeat(info metadata.EdgeInfo, now time.Time) bool 
 	if _, known := e.latest[key]; !known && len(e.latest) >= metadata.EdgeMax {
 		return false
 	}
-	if info.Role == metadata.RoleFrontend {
-		e.logouts.Add(info.Logouts...)
-	}
-	info.Logouts = nil // they are kept only in e.logouts
+	info.Logouts = nil // they are kept only in Server.logouts
 	e.latest[key] = edgeHeartbeat{info: info, arrivedAt: now}
 	return true
 }

@@ -31,6 +31,7 @@ type Server struct {
 	tasks   *node.Tasks     // the background tasks, which Close stops
 	wake    chan struct{}   // capacity 1: wakes the manager when a heartbeat needs action
 	started time.Time
+	logouts storedLogouts // from the web console
 
 	// The latest reports of other hosts. They are kept only in memory.
 	liveness     *liveness         // heartbeats of backend hosts
@@ -74,6 +75,9 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, groups *rep
 	}
 
 	s := newServer(host, replica, caller, machine, cfg)
+	if err := s.logouts.load(host.Disk); err != nil { // no reason to stop: the frontends and other hosts have copies
+		s.host.Log.Warn("cannot read the stored console logouts", "error", err)
+	}
 	s.shards.groups.Store(groups)
 	s.wakeManager() // its loop starts the replicas of the shards that this host already knows
 	for method, handle := range s.handlers() {
@@ -159,6 +163,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 	}
 	s.root = newCatalogService(s, s.group, rootShard)
 	s.shards.init(s)
+	s.logouts.turn = make(chan struct{}, 1)
 	s.edge.latest = make(map[edgeKey]edgeHeartbeat)
 
 	s.tasks.Go("metadata manager", s.manage)
@@ -213,6 +218,7 @@ func (s *Server) handlers() map[rpc.Method]handler {
 	all[metadata.MethodShards] = s.handleShardReport
 	all[metadata.MethodKnownKeys] = s.handleKnownKeys
 	all[metadata.MethodAnnounce] = typedHandler(s.handleEdgeHeartbeat)
+	all[metadata.MethodLogouts] = typedHandler(s.handleLogouts)
 	all[metadata.MethodStored] = typedHandler(s.handleStoredReport)
 	all[metadata.MethodReport] = typedHandler(s.handleCellReport)
 	return all

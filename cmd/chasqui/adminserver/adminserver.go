@@ -5,6 +5,7 @@ package adminserver
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -23,6 +24,7 @@ import (
 	library "github.com/VictoriaMetrics/metrics"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend/webpage"
 	"chasqui/node"
 	"chasqui/node/metrics"
 )
@@ -54,17 +56,19 @@ type Process struct {
 	Metrics func(page *metrics.Page)
 }
 
-// Server is the HTTP server for operators. It uses no TLS. Clients of the service never need it. A nil Server serves no
-// requests, and all its methods but Mux may be called.
+// Server is the HTTP server for operators. Clients of the service never need it. A nil Server serves no requests, and
+// all its methods but Mux and EnableTLS may be called.
 type Server struct {
 	listener net.Listener
 	clock    node.Clock
 	pages    *http.ServeMux
-	roles    int // that the operating system process runs
+	roles    int                        // that the operating system process runs
+	tls      atomic.Pointer[tls.Config] // nil without a certificate
 
 	mu        sync.Mutex       // guards the fields below
 	processes []Process        // that have started
 	scraped   time.Time        // when /metrics was last read
+	hosts     webpage.Hosts    // the names under which browsers may read pages
 	queues    http.HandlerFunc // answers with the series of queues; nil without a backend host
 }
 
@@ -80,9 +84,9 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 	}
 	s = &Server{listener: listener, clock: host.Clock, pages: http.NewServeMux(), roles: roles}
 	if roles > 0 {
-		s.Handle("GET /livez", func(w http.ResponseWriter, _ *http.Request) { WriteText(w, http.StatusOK, "ok\n") })
-		s.Handle("GET /readyz", s.showReady)
-		s.Handle("GET /servingz", s.showServing)
+		s.HandlePublic("GET /livez", func(w http.ResponseWriter, _ *http.Request) { WriteText(w, http.StatusOK, "ok\n") })
+		s.HandlePublic("GET /readyz", s.showReady)
+		s.HandlePublic("GET /servingz", s.showServing)
 		s.Handle("GET /metrics", s.showMetrics)
 		s.Handle("GET /metrics/queues", s.showQueues)
 	}
@@ -94,11 +98,12 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 	if host.OpenFilesMax > 0 {
 		most = min(most, max(1, host.OpenFilesMax/connectionsShare))
 	}
-	server := &http.Server{Handler: s.pages, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
-		IdleTimeout: idleTimeout, ErrorLog: slog.NewLogLogger(host.Log.Handler(), slog.LevelWarn)}
+	server := &http.Server{Handler: http.HandlerFunc(s.serveHTTP), ConnContext: withConn,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: slog.NewLogLogger(host.Log.Handler(), slog.LevelWarn)}
 	host.Tasks.Go("admin", func(context.Context) {
-		if err := server.Serve(&boundedListener{Listener: listener, most: int64(most)}); !errors.Is(err,
-			http.ErrServerClosed) {
+		bounded := &boundedListener{Listener: listener, most: int64(most)}
+		if err := server.Serve(dualListener{bounded, &s.tls}); !errors.Is(err, http.ErrServerClosed) {
 			host.Log.Error("the admin server has stopped", "address", address, "error", err)
 		}
 	})
@@ -109,10 +114,42 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 	}, nil
 }
 
-// Handle adds a page. A pattern is as for http.ServeMux. At an address that only this machine reaches, the page answers
-// only under a name of this machine: a foreign web page in a browser here may have a name that leads here, and could
-// read it.
+// Handle adds a page. A pattern is as for http.ServeMux. A browser gets the page only under a host name that no foreign
+// web page can have, because such a page could read it (DNS rebinding).
 func (s *Server) Handle(pattern string, page http.HandlerFunc) {
+	s.HandlePublic(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if webpage.IsFromBrowser(r) && s.AllowedHosts().MayBeRebound(r.Host) {
+			WriteText(w, http.StatusForbidden, "To prevent DNS rebinding attacks, browsers must open this page by the "+
+				"server's IP address, or by a name in --allow-host.\n")
+			return
+		}
+		page(w, r)
+	})
+}
+
+// AllowHosts sets the names under which browsers may read the pages of Handle.
+func (s *Server) AllowHosts(hosts webpage.Hosts) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hosts = hosts
+}
+
+// AllowedHosts returns what AllowHosts has set.
+func (s *Server) AllowedHosts() webpage.Hosts {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.hosts
+}
+
+// HandlePublic is Handle for a page without secrets, such as a health check, which some monitors request with the
+// headers of a browser. At an address that only this machine reaches, it still needs a name of this machine.
+func (s *Server) HandlePublic(pattern string, page http.HandlerFunc) {
 	if s == nil {
 		return
 	}
@@ -296,6 +333,10 @@ func onlyHere(page http.HandlerFunc) http.HandlerFunc {
 		from, err := netip.ParseAddrPort(r.RemoteAddr)
 		if err != nil || !from.Addr().Unmap().IsLoopback() || !cli.IsLoopback(r.Host) {
 			WriteText(w, http.StatusForbidden, "This page is available only from the same machine, on a loopback address.\n")
+			return
+		}
+		if webpage.MayBeForeign(r) { // an image would be enough to start a profile
+			WriteText(w, http.StatusForbidden, "Other web pages cannot request this page.\n")
 			return
 		}
 		page(w, r)

@@ -32,7 +32,7 @@ type apiFlags struct {
 	Region        string   `help:"Region of all queues. Requests may be signed for any region." default:"us-east-1"`
 	PublicURL     string   `help:"Base of queue URLs, such as https://sqs.example.org. Default: the address that a request was sent to." placeholder:"URL"`
 	AllowOrigin   []string `help:"Origins of web pages that may call the API. Other origins are rejected." placeholder:"URL"`
-	AllowHost     []string `help:"Host names to accept in requests, besides IP addresses, localhost and the host of --public-url; * accepts any. Default: any, but none for dev and up on a loopback address." placeholder:"NAME"`
+	AllowHost     []string `help:"Host names to accept in requests, besides IP addresses, localhost and the host of --public-url; * accepts any. Default: none for dev and up on a loopback address; otherwise any, except in requests from browsers without a login or signature." placeholder:"NAME"`
 	NoDeleteQueue bool     `help:"Reject DeleteQueue, so that only operators can delete queues (chasqui queue delete --admin)."`
 	FifoQuota     bool     `help:"Throttle each FIFO queue to 300 sends and 300 receives per second, as SQS does."`
 	CreateQueues  bool     `help:"Create a missing queue, with default settings, when a message is sent to it."`
@@ -156,9 +156,13 @@ func (f *apiFlags) localContext(endpoint, authority, admin, data string) *cli.Co
 
 // shownConsole returns how to get to the web console. A link that logs a user in is for a person, and must not be in
 // a log.
-func shownConsole(g *cli.Global, host node.Host, admin string, keyring *encryption.Keyring, protected bool) string {
-	if link := ConsoleLink(host, admin, keyring, protected, false); g.OnTerminal() || link == consoleURL(admin) {
-		return link
+func (f *apiFlags) shownConsole(g *cli.Global, host node.Host, admin string, hasTLS bool,
+	keyring *encryption.Keyring) string {
+	if admin == "" || (f.Auth != "on" && cli.IsLoopback(admin)) {
+		return consoleURL(admin, hasTLS)
+	}
+	if g.OnTerminal() {
+		return ConsoleLink(host, admin, hasTLS, keyring, false)
 	}
 	return os.Args[0] + " console"
 }

@@ -5,6 +5,7 @@ package daemon
 import (
 	"os"
 	"path/filepath"
+	"strings"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/encryption"
@@ -26,11 +27,9 @@ func (c *FrontendCommand) addToConsole(config *console.Config, sources *console.
 	}
 }
 
-// ConsoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
-func ConsoleLink(host node.Host, admin string, keyring *encryption.Keyring, protected, readOnly bool) string {
-	if admin == "" || !protected && cli.IsLoopback(admin) {
-		return consoleURL(admin)
-	}
-	return console.Link(keyring.Derive(consoleSecret)[0], cli.Endpoint(admin, false), cli.Operator(), readOnly,
-		host.Clock.Now())
+// ConsoleLink returns the address of the web console with a token that logs an operator in. hasTLS says that the
+// frontend at the admin address has a certificate.
+func ConsoleLink(host node.Host, admin string, hasTLS bool, keyring *encryption.Keyring, readOnly bool) string {
+	base := strings.TrimSuffix(consoleURL(admin, hasTLS), console.Path)
+	return console.Link(keyring.Derive(consoleSecret)[0], base, cli.Operator(), readOnly, host.Clock.Now(), host.Random)
 }

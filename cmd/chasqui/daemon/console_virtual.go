@@ -13,4 +13,4 @@ import (
 func (*FrontendCommand) addToConsole(*console.Config, *console.Sources) {}
 
 // ConsoleLink returns no link.
-func ConsoleLink(node.Host, string, *encryption.Keyring, bool, bool) string { return "" }
+func ConsoleLink(node.Host, string, bool, *encryption.Keyring, bool) string { return "" }

@@ -82,7 +82,7 @@ func (d *devSystem) Prepare(ctx context.Context, host node.Host) bool {
 // Announce implements launcher.Roles.
 func (d *devSystem) Announce(host node.Host) error {
 	c := d.flags
-	console := shownConsole(d.global, host, d.admin.Address(), d.keyring, c.Auth == "on")
+	console := c.shownConsole(d.global, host, d.admin.Address(), d.admin.HasTLS(), d.keyring)
 	if err := c.printEndpoint(host, d.global, d.clientsAt, d.local, console); err != nil {
 		return err
 	}
@@ -149,6 +149,7 @@ func (d *devSystem) startRoles(ctx context.Context) error {
 	}
 	if c.Certificate != "" {
 		frontend.Listen = []string{localcluster.Socket(c.Data, "frontend-1")}
+		frontend.shareCertificate(c.certificateFlags)
 	}
 	if d.clientsAt, err = frontend.start(d.global, edge, d.keyring); err != nil || c.Certificate == "" {
 		return err

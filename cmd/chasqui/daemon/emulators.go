@@ -81,8 +81,8 @@ func serveLikeElasticMQ(p *role, server *frontend.Server) {
 		adminserver.WriteText(w, http.StatusOK, "OK")
 	}
 	server.ServePage("/health", health)
-	p.admin.Handle("GET /health", health)
-	p.admin.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP)
+	p.admin.HandlePublic("GET /health", health)
+	p.admin.HandlePublic("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP)
 }
 
 // statisticsOf returns all queues of an account.

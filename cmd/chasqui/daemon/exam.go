@@ -60,7 +60,8 @@ func (c *ExamCommand) Run(g *cli.Global) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
 	return examiner.Run(ctx, g, &examiner.Config{
-		Flags: c.Flags, QueueFiles: c.Queues.paths, NewSystem: c.newSystem, ConsoleURL: consoleURL,
+		Flags: c.Flags, QueueFiles: c.Queues.paths, NewSystem: c.newSystem,
+		ConsoleURL: func(admin string) string { return consoleURL(admin, false) },
 	})
 }
 

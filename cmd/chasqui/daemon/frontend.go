@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/frontend"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/encryption"
@@ -45,10 +47,14 @@ type FrontendCommand struct {
 	DrainWait      time.Duration `help:"How long to fail health checks before stopping, so that balancers notice." default:"0s"`
 	Endpoint       string        `help:"Client URL that the web console shows. Default: --public-url or the first address of --listen." placeholder:"URL"`
 	Console        string        `help:"Address of the web console, for browsers that open the client URL. Default: the console at --admin." placeholder:"URL"`
-	apiFlags       `embed:""`
-	proxyFlags     `embed:""`
-	cli.KeyFlags   `embed:""`
-	adminFlags     `embed:""`
+
+	ConsoleCertificate    string `help:"PEM file with a certificate for the web console. Browsers on other machines must then use https." type:"path" placeholder:"FILE"`
+	ConsoleCertificateKey string `help:"PEM file with the private key of that certificate." type:"path" placeholder:"FILE"`
+
+	apiFlags     `embed:""`
+	proxyFlags   `embed:""`
+	cli.KeyFlags `embed:""`
+	adminFlags   `embed:""`
 
 	exam *exam.Exam // of "chasqui exam", nil otherwise
 	// complete makes it answer as LocalStack and ElasticMQ do, for "chasqui dev". It is true once the declared queues
@@ -59,6 +65,10 @@ type FrontendCommand struct {
 	// holdClients, unless it is nil, returns when the connections of clients may be accepted.
 	holdClients func(context.Context)
 	api         *frontend.Server // set by start
+	// proxyHasCertificate says that a TLS proxy beside the frontend uses the certificate of the console too.
+	proxyHasCertificate bool
+	// consoleTransport is set by start.
+	consoleTransport hostsetup.Transport
 }
 
 // Help is shown by chasqui frontend --help.
@@ -79,6 +89,9 @@ Example, with balancers at 10.0.0.1 and 10.0.0.2:
 
 // Validate is called with the command line. Without it neither Validate of the embedded flags would be.
 func (c *FrontendCommand) Validate() error {
+	if (c.ConsoleCertificate == "") != (c.ConsoleCertificateKey == "") {
+		return errors.New("--console-certificate and --console-certificate-key must be used together")
+	}
 	return cmp.Or(c.apiFlags.Validate(), c.proxyFlags.Validate())
 }
 
@@ -179,9 +192,13 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	if issuers != nil && c.Auth != "on" {
 		return "", cli.Misconfigured("--issuer needs --auth on: without authentication, tokens are not used")
 	}
+	p.admin.AllowHosts(cfg.OwnHosts())
+	if err := c.enableConsoleTLS(g, p); err != nil {
+		return "", err
+	}
 	ofServices := c.servicesConfig()
 	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
-	ofServices.ConsoleURL = cmp.Or(c.Console, consoleRedirect(p.admin.Address()))
+	ofServices.ConsoleURL = cmp.Or(c.Console, consoleRedirect(p.admin.Address(), p.admin.HasTLS()))
 	installed := services.Install(server.ForServices(), ofServices, client)
 	if c.complete != nil || c.emulation != nil {
 		queues := partitions.NewClient(p.host, cache, backends)
@@ -214,11 +231,11 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		})
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
-	p.setup.frontend.Store(c.describeSetup(keyring != nil))
-	logouts := new(metadata.Logouts)
+	logouts := metadata.NewLogoutStore(p.host, p.client, hosts, cache)
 	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts, installed); err != nil {
 		return "", err
 	}
+	p.setup.frontend.Store(c.describeSetup(keyring != nil))
 	p.ready = func(ctx context.Context) (bool, string) {
 		if c.complete != nil && !c.complete.Load() {
 			return false, "creating the first access key and the declared queues"
@@ -255,7 +272,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		}
 		var ended metadata.Logins
 		if cache.Level() >= feature.Logouts {
-			ended = logouts.Latest()
+			ended = logouts.Known.Latest()
 		}
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
@@ -268,7 +285,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		if answer.FromLeader {
 			limits.Take(answer)
 			p.gap.Store(&reportedGap{answer.Gap, p.host.Clock.Now()})
-			logouts.Add(answer.Logouts...)
+			logouts.TakeLatest(answer.Logouts)
 		}
 	}, p.fail)
 	p.atStop(announcer.Close)

@@ -46,6 +46,7 @@ func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyrin
 		Keyring: filepath.Join(m.Data, keyringFile),
 	}
 	frontend.emulation = m.emulation
+	frontend.shareCertificate(m.certificateFlags)
 	if m.declaration != nil && m.plan.State.HasNoPeers() {
 		frontend.holdClients = m.declaration.holdClients
 	}

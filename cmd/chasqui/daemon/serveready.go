@@ -104,7 +104,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	// the link of that command logs a user in, so it must not be in the log of a service
 	if admin := p.admin.Address(); admin != "" && m.emulation != nil && m.Auth == "off" {
-		next += "Web console: " + consoleURL(cli.LocalAddress(admin)) + "\n"
+		next += "Web console: " + consoleURL(admin, p.admin.HasTLS()) + "\n"
 	} else if admin != "" {
 		next += "Web console: " + os.Args[0] + " console --keyring " +
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +

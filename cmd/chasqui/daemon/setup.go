@@ -44,7 +44,7 @@ func (p *process) describeSetup() (*hostsetup.Setup, error) {
 
 func (c *FrontendCommand) describeSetup(hasKeyring bool) *hostsetup.Frontend {
 	f := &hostsetup.Frontend{Endpoint: c.Endpoint, NeedsKey: c.Auth == "on", BehindHTTPProxy: c.BehindHTTPProxy,
-		HasKeyring: hasKeyring}
+		HasKeyring: hasKeyring, Console: c.consoleTransport}
 	for _, address := range c.Listen {
 		if !strings.HasPrefix(address, node.LocalPrefix) && (f.Plain == "" || !cli.IsLoopback(address)) {
 			f.Plain = address

@@ -100,7 +100,7 @@ func (c *UpCommand) RunUntil(ctx context.Context, g *cli.Global) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		return c.printEndpoint(host, g, c.Listen, local, shownConsole(g, host, admin, keyring, c.Auth == "on"))
+		return c.printEndpoint(host, g, c.Listen, local, c.shownConsole(g, host, admin, encrypted, keyring))
 	}
 	up := &launcher.Up{
 		Data: c.Data, Trusted: trusted, PlainCluster: c.PlainCluster, NoRestart: c.NoRestart, Args: c.args, Ready: ready,
@@ -118,7 +118,10 @@ func (c *UpCommand) args(file *localcluster.File, p localcluster.Process) (args 
 	case localcluster.Frontend:
 		args = append(args, "--keyring="+filepath.Join(c.Data, keyringFile), "--endpoint="+c.endpoint(c.Listen,
 			c.Certificate != ""),
-			"--console="+consoleRedirect(file.Of(localcluster.Frontend)[0].Admin))
+			"--console="+consoleRedirect(file.Of(localcluster.Frontend)[0].Admin, c.Certificate != ""))
+		if c.Certificate != "" {
+			args = append(args, "--console-certificate="+c.Certificate, "--console-certificate-key="+c.CertificateKey)
+		}
 		args = append(args, argsFor(&c.apiFlags)...)
 	case localcluster.TLS:
 		args = append(args, "--certificate="+c.Certificate, "--certificate-key="+c.CertificateKey)

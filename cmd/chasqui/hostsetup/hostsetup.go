@@ -6,8 +6,10 @@ package hostsetup
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -43,11 +45,25 @@ type Frontend struct {
 	Plain                     string
 	NeedsKey, BehindHTTPProxy bool
 	HasKeyring                bool
+	// Console is how browsers reach the web console (feature.ConsoleTransport).
+	Console Transport
 }
+
+// Transport says how a service is protected on its way from other machines.
+type Transport uint8
+
+// The transports. The numbers are part of the RPC.
+const (
+	TransportUnknown Transport = 0 // an earlier version does not report it
+	TransportLocal   Transport = 1 // the service is disabled, or has a loopback address
+	TransportTLS     Transport = 2
+	TransportProxy   Transport = 3 // plain HTTP, from an HTTP proxy
+	TransportPlain   Transport = 4
+)
 
 // Fields implements msgpack.Record.
 func (s *Setup) Fields(f *msgpack.Fields) {
-	f.Begin(11)
+	optional := f.Begin(11, f.ReaderKnows(feature.ConsoleTransport))
 	f.Cut(&s.ID, textBytesMax)
 	f.Time(&s.Now)
 	f.Time(&s.Scraped)
@@ -59,6 +75,9 @@ func (s *Setup) Fields(f *msgpack.Fields) {
 	f.Bool(&s.NeedsKey)
 	f.Bool(&s.BehindHTTPProxy)
 	f.Bool(&s.HasKeyring)
+	if optional > 0 {
+		msgpack.Number(f, &s.Console, math.MaxUint8)
+	}
 }
 
 // Serve makes server answer the question. describe may be called concurrently.

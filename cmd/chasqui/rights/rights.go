@@ -52,6 +52,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodGiveUp:          {"metadata_give_up", metadataHost},
 	metadata.MethodHeartbeat:       {"metadata_heartbeat", metadataHost},
 	metadata.MethodAnnounce:        {"metadata_announce", metadataHost},
+	metadata.MethodLogouts:         {"metadata_logouts", metadataHost},
 	metadata.MethodTopology:        {"metadata_topology", metadataHost},
 	metadata.MethodStatus:          {"metadata_status", metadataHost},
 	metadata.MethodLocateQueue:     {"metadata_whereabouts", metadataHost},
@@ -175,6 +176,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodStored:          {backendHost},
 	metadata.MethodReport:          {managerHost},
 	metadata.MethodAnnounce:        {frontendHost, balancerHost},
+	metadata.MethodLogouts:         {frontendHost},
 	metadata.MethodTopology:        {frontendHost, backendHost, balancerHost, operator},
 	metadata.MethodStatus:          {metadataHost, frontendHost, backendHost, operator}, // backend hosts that rejoin
 	metadata.MethodKnownKeys: {metadataHost, managerHost, backendHost, frontendHost, balancerHost,

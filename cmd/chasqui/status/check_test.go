@@ -44,7 +44,8 @@ func checked(change func(*survey)) (checks map[string]Check, exit error) {
 		s.hosts = append(s.hosts, surveyedHost{id: id, address: id + ":1", isFrontend: true, keyIsCopied: true,
 			asked: now.Add(time.Hour), answered: now.Add(time.Hour), // the operator's clock is wrong
 			Setup: hostsetup.Setup{Now: now, Scraped: now.Add(-scrapeAgeMax), OpenFilesMax: openFilesMin,
-				MeanSync: meanSyncMax, Frontend: hostsetup.Frontend{Endpoint: "https://a", NeedsKey: true, HasKeyring: true}}})
+				MeanSync: meanSyncMax, Frontend: hostsetup.Frontend{Endpoint: "https://a", NeedsKey: true, HasKeyring: true,
+					Console: hostsetup.TransportTLS}}})
 	}
 	slot.Replicas[0].Group = replicas.Status{HostID: "a", Role: replicas.RoleLeader,
 		Configuration: replicas.Configuration{Voters: []replicas.MemberName{"a", "b", "c"}},
@@ -132,6 +133,9 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"tls", notSeen, "proxy", func(s *survey) { s.hosts[1].Plain = "127.0.0.1:2" }},
 		{"tls", fine, "", func(s *survey) { s.hosts[1].Plain, s.hosts[2].role = "127.0.0.1:2", "tls" }},
 		{"tls", fine, "", func(s *survey) { s.hosts[2].isFrontend, s.hosts[2].Frontend = false, hostsetup.Frontend{} }},
+		{"tls", toDo, "console", func(s *survey) { s.hosts[1].Console = hostsetup.TransportPlain }},
+		{"tls", notSeen, "console", func(s *survey) { s.hosts[1].Console = hostsetup.TransportProxy }},
+		{"tls", notSeen, "earlier", func(s *survey) { s.hosts[1].Console = hostsetup.TransportUnknown }},
 		{"access", toDo, "accepted: b", func(s *survey) { s.hosts[1].NeedsKey, s.hosts[0].err = false, os.ErrClosed }},
 		{"access", toDo, "KEY", func(s *survey) { s.rootPrograms = listing{[]string{"KEY"}, os.ErrClosed} }},
 		{"access", notSeen, "no answer", func(s *survey) { s.rootPrograms.err = os.ErrClosed }},

@@ -184,13 +184,32 @@ func (s *survey) checkTLS() Check {
 	return bySetup(s.frontends(), good("clients and hosts use TLS"), func(h *surveyedHost) Check {
 		switch https := strings.HasPrefix(h.Endpoint, "https://"); {
 		case https && (h.Plain == "" || ownProxy && cli.IsLoopback(h.Plain)):
-			return good("")
+			return checkConsoleTLS(h.Console)
+		case h.Console == hostsetup.TransportPlain && (https || h.Plain == ""):
+			return checkConsoleTLS(h.Console)
 		case https || h.Plain == "" || h.BehindHTTPProxy:
 			return unseen("TLS depends on a proxy in front of the frontends",
 				"Make the proxy accept only TLS, and allow only the proxy to reach the frontends.")
 		}
 		return todo("clients are served over plain HTTP", "Set --certificate and --certificate-key (docs/security/tls.md).")
 	})
+}
+
+// checkConsoleTLS judges how browsers reach the web console of a frontend whose clients use TLS.
+func checkConsoleTLS(transport hostsetup.Transport) Check {
+	switch transport {
+	case hostsetup.TransportLocal, hostsetup.TransportTLS:
+		return good("")
+	case hostsetup.TransportProxy:
+		return unseen("TLS for the web console depends on a proxy in front of the frontends",
+			"Make the proxy accept only TLS, and allow only the proxy to reach the --admin address.")
+	case hostsetup.TransportPlain:
+		return todo("the web console is served to other machines over plain HTTP",
+			"Set --certificate, or --console-certificate for a single frontend, or give --admin a loopback address "+
+				"(docs/security/tls.md).")
+	default:
+		return unanswered(hostsetup.ErrEarlierVersion)
+	}
 }
 
 func (s *survey) checkAccess() Check {

@@ -831,7 +831,7 @@ func pastedLink(p *tab) {
 	p.console.config.Playground, p.console.Exam = os.DirFS(p.TempDir()), func() string { return "" }
 	p.console.Keys = keys{"A": auth.NewKey("A", "s", "111122223333", "")}
 	p.open("queues", hasText+"('As an operator')")
-	_, hash, _ := strings.Cut(Link([]byte("secret"), p.url, "alice", false, time.Now()), "#")
+	_, hash, _ := strings.Cut(Link([]byte("secret"), p.url, "alice", false, time.Now(), p.console.host.Random), "#")
 	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void]("location.hash = '"+hash+"'")))
 	p.until(hasText + "('thumbnails') && !location.hash")
 	for _, width := range []int64{768, 1100, 1440} {

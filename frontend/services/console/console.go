@@ -7,9 +7,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/services/console/page"
 	"chasqui/frontend/services/sns"
+	"chasqui/frontend/webpage"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -33,10 +32,14 @@ const Path = "/console/"
 // Config is the configuration of a Console.
 type Config struct {
 	// Open lets everybody in without a login. It is for a system that only this machine reaches, and that requires no
-	// keys. Requests are then served only under an unregistrable host name, or any web page could use the console.
+	// keys. Requests are then served only under a name of this machine, or any web page could use the console.
 	Open bool
-	// AnyHost lifts that restriction, for a system whose API serves everybody under every host name too.
-	AnyHost bool
+	// Remote serves an open console to other machines too, for a system whose API serves everybody. Hosts are the names
+	// that browsers may then use, besides those that nobody can register.
+	Remote bool
+	Hosts  webpage.Hosts
+	// NeedsTLS redirects browsers on other machines from plain HTTP to HTTPS at the same address.
+	NeedsTLS bool
 	// Secrets authenticate login links (see Link) and cookies. The first one signs. Without any there are no links.
 	Secrets [][]byte
 	// Login is where operators can log in besides, or nil. It needs Secrets.
@@ -86,6 +89,14 @@ type Keys interface {
 	Accounts() []string
 }
 
+// LogoutStore keeps the logouts of all frontends. *metadata.LogoutStore is one. Its methods wait for a second at most.
+type LogoutStore interface {
+	// Sync stores the logouts that this frontend knows, and adds the stored ones to them. It fails if no host responds.
+	Sync(ctx context.Context) error
+	// CatchUp is Sync if this frontend may have missed logouts, as after its start.
+	CatchUp(ctx context.Context)
+}
+
 // Sources is everything that a Console shows and acts on.
 type Sources struct {
 	API      API
@@ -100,6 +111,8 @@ type Sources struct {
 	TopicMaySend func(to *catalog.Queue, topic sns.ARN) bool
 	// Logouts has those of other frontends too. It is nil if there are no others.
 	Logouts *metadata.Logouts
+	// LogoutStore keeps Logouts through restarts. It is nil if nothing does.
+	LogoutStore LogoutStore
 	// Exam returns the report of the exam that consumers sit. It is nil but for "chasqui exam".
 	Exam func() string
 }
@@ -170,21 +183,9 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin")
 	header.Set("Cache-Control", "no-cache")
-	if c.config.Open && !c.config.AnyHost && !isHere(r.Host) {
-		http.Error(w, "Console login is disabled, so the console is served only on localhost or a loopback address.",
-			http.StatusForbidden)
-		return
+	if c.admit(w, r) {
+		c.mux.ServeHTTP(w, r)
 	}
-	c.mux.ServeHTTP(w, r)
-}
-
-// isHere reports whether a request was sent to a name that only leads to this machine.
-func isHere(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	address, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil && address.IsLoopback() || host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
 
 // servePage answers with a file, or with the page that finds out from its address what to show.
@@ -282,6 +283,10 @@ func (c *Console) serveAction(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name, most := r.PathValue("action"), int64(loginBytesMax)
+	if name == "logout" { // it needs no session, which cannot be resumed while the access keys are unavailable
+		c.logout(w, r)
+		return
+	}
 	var s *session
 	if name != "login" {
 		var err error
@@ -302,10 +307,8 @@ func (c *Console) serveAction(w http.ResponseWriter, r *http.Request) {
 	}
 	confirmed, known := actions[name]
 	switch {
-	case s.readOnly && name != "logout":
+	case s.readOnly:
 		c.refuse(w, errReadOnly)
-	case name == "logout":
-		c.logout(w, r)
 	case name == "RestoreQueue" && s.principal.User() != "":
 		c.refuse(w, errNotForUsers)
 	case name == "RestoreQueue":

@@ -129,7 +129,7 @@ func TestOperatorsLogInByLink(t *testing.T) {
 	b := &browser{t: t, console: newConsole(t, newFake(time.Now), Config{Secrets: [][]byte{[]byte("newer"), secret}})}
 	require.Equal(t, http.StatusUnauthorized, b.get("overview").Code)
 	token := func(secret []byte, made time.Time) string {
-		link := Link(secret, "http://localhost:9325/", "alice@host", false, made)
+		link := Link(secret, "http://localhost:9325/", "alice@host", false, made, b.console.host.Random)
 		require.True(t, strings.HasPrefix(link, "http://localhost:9325/console/#login="), link)
 		_, token, _ := strings.Cut(link, "=")
 		return fmt.Sprintf(`{"token":%q}`, token)
@@ -345,7 +345,7 @@ func TestALoginHoldsAtEveryFrontend(t *testing.T) {
 	me := func(c *Console, cookie string) int {
 		return (&browser{t, c, &http.Cookie{Name: cookieName, Value: cookie}}).get("me").Code
 	}
-	_, token, _ := strings.Cut(Link(secret, "", "alice", true, time.Now()), "#login=")
+	_, token, _ := strings.Cut(Link(secret, "", "alice", true, time.Now(), first.host.Random), "#login=")
 	b := &browser{t: t, console: first}
 	require.Equal(t, http.StatusOK, b.send(newPost("login", `{"token":"`+token+`"}`)).Code)
 	cookie := b.cookie.Value
@@ -376,7 +376,8 @@ func TestALoginHoldsAtEveryFrontend(t *testing.T) {
 func TestAReadOnlyLinkChangesNothing(t *testing.T) {
 	secret := []byte("secret")
 	b := &browser{t: t, console: newConsole(t, newFake(time.Now), Config{Secrets: [][]byte{secret}})}
-	_, token, _ := strings.Cut(Link(secret, "http://localhost", "alice", true, time.Now()), "#login=")
+	link := Link(secret, "http://localhost", "alice", true, time.Now(), b.console.host.Random)
+	_, token, _ := strings.Cut(link, "#login=")
 	require.Equal(t, http.StatusOK, b.send(newPost("login", `{"token":"`+token+`"}`)).Code)
 	require.Equal(t, http.StatusOK, b.get("hosts").Code)
 	for action := range actions {

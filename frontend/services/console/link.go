@@ -1,29 +1,47 @@
 package console
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"chasqui/metadata"
+	"chasqui/node"
 )
 
 // LinkValid is how long a login link can be used.
-const LinkValid = 12 * time.Hour
+const LinkValid = sessionKeep
+
+// grant is what a link gives to its holder.
+type grant struct {
+	operator string // the name in the audit trail
+	readOnly bool   // the operator can see everything, and change nothing
+	// login is shared by all browsers that open the link. So one logout ends all of their sessions, and the link.
+	login metadata.Login
+}
 
 // Link returns the address of a console with a token that logs an operator in. base is the scheme and host of the
-// console, and operator names who it is for in the audit trail. The token is
+// console, and operator names who it is for in the audit trail.
+func Link(secret []byte, base, operator string, readOnly bool, now time.Time, random node.Random) string {
+	return grant{operator, readOnly, newLogin(now, random)}.link(secret, base, now.Add(LinkValid))
+}
+
+// link returns the address of a console with a token that can be used until a time. The token is
 //
-//	base64url(operator) "." seconds since 1970 at which it ends [".read-only"] "." base64url(HMAC-SHA256 of all before)
+//	base64url(operator "\n" login) "." until in Unix seconds [".read-only"] "." base64url(HMAC-SHA256 of all before)
 //
-// A read-only link lets an operator see everything, and change nothing.
-//
-// It stands after a #, so browsers do not send it with a request for the page, and it gets into no log.
-func Link(secret []byte, base, operator string, readOnly bool, now time.Time) string {
-	text := base64.RawURLEncoding.EncodeToString([]byte(operator)) + "." + strconv.FormatInt(now.Add(LinkValid).Unix(), 10)
-	if readOnly {
+// It comes after a #, so browsers do not send it with a request for the page, and it gets into no log.
+func (g grant) link(secret []byte, base string, until time.Time) string {
+	holder := fmt.Appendf(nil, "%s\n%d", g.operator, g.login)
+	text := base64.RawURLEncoding.EncodeToString(holder) + "." + strconv.FormatInt(until.Unix(), 10)
+	if g.readOnly {
 		text += readOnlyMark
 	}
 	return strings.TrimSuffix(base, "/") + Path + "#login=" + signed(secret, text)
@@ -50,16 +68,25 @@ func verified(secrets [][]byte, token string) (text string, ok bool) {
 	})
 }
 
-// readToken returns the operator that a token is for, and whether it is read-only. ok is false if the token is
-// forged or has ended.
-func readToken(secrets [][]byte, token string, now time.Time) (operator string, readOnly, ok bool) {
+// readToken returns what a token grants. ok is false if the token is forged or has expired.
+func readToken(secrets [][]byte, token string, now time.Time) (g grant, ok bool) {
 	text, ok := verified(secrets, token)
 	if !ok {
-		return "", false, false
+		return grant{}, false
 	}
-	text, readOnly = strings.CutSuffix(text, readOnlyMark)
-	name, until, _ := strings.Cut(text, ".")
+	rest, readOnly := strings.CutSuffix(text, readOnlyMark)
+	encoded, until, _ := strings.Cut(rest, ".")
 	seconds, err := strconv.ParseInt(until, 10, 64)
-	decoded, err2 := base64.RawURLEncoding.DecodeString(name)
-	return string(decoded), readOnly, err == nil && err2 == nil && now.Unix() < seconds
+	holder, err2 := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || err2 != nil || now.Unix() >= seconds {
+		return grant{}, false
+	}
+	at := bytes.LastIndexByte(holder, '\n')
+	number, err := strconv.ParseUint(string(holder[at+1:]), 10, 64)
+	if at >= 0 && err == nil {
+		return grant{string(holder[:at]), readOnly, metadata.Login(number)}, true
+	}
+	// The link of an earlier release names no login, so the token itself must identify one.
+	login := metadata.NewLogin(time.Unix(seconds, 0), crc32.ChecksumIEEE([]byte(text)))
+	return grant{string(holder), readOnly, login}, true
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -63,9 +64,17 @@ func ticketSecrets(config *Config, random node.Random) (secrets [][]byte) {
 	return secrets
 }
 
-// cookieOf begins a session, and returns the value of its cookie.
+// newLogin returns a login that begins now.
+func newLogin(now time.Time, random node.Random) metadata.Login {
+	return metadata.NewLogin(now.Add(sessionKeep), uint32(random.Uint64()))
+}
+
+// cookieOf returns the value of a session's cookie. A session that has no login from a link gets a new one.
 func (c *Console) cookieOf(s *session) string {
-	login := metadata.NewLogin(c.host.Clock.Now().Add(sessionKeep), uint32(c.host.Random.Uint64()))
+	login := s.login
+	if login == 0 {
+		login = newLogin(c.host.Clock.Now(), c.host.Random)
+	}
 	plain, _ := json.Marshal(ticket{login, s.operator, s.readOnly, s.principal.KeyID(), s.principal.ARN()}) // never fails
 	return signed(c.tickets[0], base64.RawURLEncoding.EncodeToString(plain))
 }
@@ -80,6 +89,9 @@ func (c *Console) ticketOf(r *http.Request) (t ticket, ok bool) {
 	plain, err := base64.RawURLEncoding.DecodeString(text)
 	if !ok || err != nil || json.Unmarshal(plain, &t) != nil {
 		return t, false
+	}
+	if c.LogoutStore != nil {
+		c.LogoutStore.CatchUp(r.Context())
 	}
 	return t, !c.Logouts.Ended(t.Login, c.host.Clock.Now())
 }
@@ -144,11 +156,15 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 		return
 	}
 	if request.Token != "" {
-		var ok bool
-		if begun.operator, begun.readOnly, ok = readToken(c.config.Secrets, request.Token, now); !ok || begun.operator == "" {
+		granted, ok := readToken(c.config.Secrets, request.Token, now)
+		if ok {
+			c.syncLogouts(r.Context()) // the logout may have happened a moment ago, at another frontend
+		}
+		if !ok || granted.operator == "" || c.Logouts.Ended(granted.login, now) {
 			c.refuseLogin(w, r, attempt{reason: "The login link is no longer valid. Create a new one with: chasqui console"})
 			return
 		}
+		begun = &session{login: granted.login, operator: granted.operator, readOnly: granted.readOnly}
 	} else {
 		principal, key, err := c.verify(r, body, now)
 		if errors.Is(err, metadata.ErrUnavailable) {
@@ -213,9 +229,22 @@ func aboutKey(err error) string {
 	return "The login request has a malformed signature. Log in from the console's login page."
 }
 
+// syncLogouts exchanges logouts with the store. Operators need the console most during an outage, so a failure stops
+// neither a login nor a logout. Heartbeats then deliver the logouts when a metadata host is back.
+func (c *Console) syncLogouts(ctx context.Context) {
+	if c.LogoutStore == nil {
+		return
+	}
+	if err := c.LogoutStore.Sync(ctx); err != nil {
+		c.host.Log.Warn("cannot read or store console logouts; using those that this frontend knows", "error", err)
+	}
+}
+
+// logout ends the login of a request, and with it the link that it came from.
 func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
 	if t, ok := c.ticketOf(r); ok {
 		c.Logouts.Add(t.Login)
+		c.syncLogouts(context.WithoutCancel(r.Context())) // the browser may be closed at once
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: Path, MaxAge: -1, HttpOnly: true,
 		SameSite: http.SameSiteStrictMode})

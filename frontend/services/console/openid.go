@@ -62,10 +62,6 @@ func (c *Console) attemptOf(r *http.Request, cookie string) *webtoken.Attempt {
 		Verifier: derive("verifier")}
 }
 
-func isSecure(r *http.Request) bool {
-	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
-}
-
 // beginLogin sends a browser to the issuer.
 func (c *Console) beginLogin(w http.ResponseWriter, r *http.Request) {
 	var random [32]byte
@@ -110,13 +106,14 @@ func (c *Console) endLogin(w http.ResponseWriter, r *http.Request) {
 		c.refusePerson(w, r, token)
 		return
 	}
-	made := now.Add(linkUsable - LinkValid) // the browser follows the link at once
-	http.Redirect(w, r, Link(c.config.Secrets[0], "", operatorOf(token), !operates, made), http.StatusFound)
+	granted := grant{operator: operatorOf(token), readOnly: !operates, login: newLogin(now, c.host.Random)}
+	until := now.Add(linkUsable) // the browser follows the link at once
+	http.Redirect(w, r, granted.link(c.config.Secrets[0], "", until), http.StatusFound)
 }
 
 // madeCookie reports whether a cookie was made here, and not too long ago.
 func (c *Console) madeCookie(cookie string, now time.Time) bool {
-	_, _, ok := readToken([][]byte{c.config.Login.Secret}, cookie, now)
+	_, ok := readToken([][]byte{c.config.Login.Secret}, cookie, now)
 	return ok
 }
 

@@ -112,12 +112,12 @@ func TestOperatorsLogInAtTheirCompany(t *testing.T) {
 		Claims: map[string]any{"groups": "staff"}})
 	to, cookie = l.begin()
 	_, token, _ = strings.Cut(l.back(l.atIssuer(to), cookie).Header().Get("Location"), "=")
-	operator, readOnly, ok := readToken(l.console.config.Secrets, token, time.Now())
+	granted, ok := readToken(l.console.config.Secrets, token, time.Now())
 	require.True(t, ok)
-	require.True(t, readOnly)
-	_, _, ok = readToken(l.console.config.Secrets, token, time.Now().Add(linkUsable+time.Second))
+	require.True(t, granted.readOnly)
+	_, ok = readToken(l.console.config.Secrets, token, time.Now().Add(linkUsable+time.Second))
 	require.False(t, ok, "it is for this moment")
-	require.Equal(t, "account-1", operator)
+	require.Equal(t, "account-1", granted.operator)
 }
 
 func TestWhoCannotLogInAtACompany(t *testing.T) {
@@ -234,9 +234,9 @@ func TestWhatBrowsersSeeIsNoLink(t *testing.T) {
 	address, err := url.Parse(to)
 	require.NoError(t, err)
 	for _, token := range []string{cookie.Value, "nonce\n" + cookie.Value + "." + address.Query().Get("nonce")} {
-		_, _, ok := readToken(l.console.config.Secrets, token, time.Now())
+		_, ok := readToken(l.console.config.Secrets, token, time.Now())
 		require.False(t, ok)
 	}
-	_, _, ok := readToken([][]byte{l.console.config.Login.Secret}, cookie.Value, time.Now())
+	_, ok := readToken([][]byte{l.console.config.Login.Secret}, cookie.Value, time.Now())
 	require.True(t, ok, "it would be one with the same secret")
 }
