@@ -104,8 +104,8 @@ func (r *restoring) bringAll(ctx context.Context) error {
 }
 
 // startAnew is the advice for an installation that clients have used.
-const startAnew = "stop all hosts, set them up again with empty data directories and the old keyring, " +
-	"and restore before any client creates a queue or a topic"
+const startAnew = "stop all hosts, set them up again with empty data directories (and the old keyring, unless the " +
+	"backup has a passphrase), and restore before any client creates a queue or a topic"
 
 func otherKeyError(account string) error {
 	return fmt.Errorf("account %s was already used in this cluster, and its messages in the backup are encrypted with "+

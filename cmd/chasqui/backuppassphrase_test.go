@@ -177,6 +177,23 @@ func TestWithoutAPassphraseEachActiveKeyMustBeExported(t *testing.T) {
 	})
 }
 
+func TestBelowItsLevelNoPassphraseIsSetOrAskedFor(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.write("words", "correct horse")
+		d.aloneWithBackups("data", "--found-level 12 --hold-level")
+		d.run("backup saved")
+		require.False(d, d.hasFinding(keyringNotCopied))
+		require.Contains(d, d.said("keyring set-passphrase data/keyring --passphrase words"), "level 13")
+		for _, step := range []string{"add", "rotate"} {
+			d.run("keyring " + step + " data/keyring")
+			d.restart("alone", "")
+			d.awaitCommand("queue ls")
+		}
+		require.Contains(d, d.said("keyring forget data/keyring"), "no key was retired")
+		require.NotContains(d, d.read("data/keyring"), "retired", "the earlier release could not read the file")
+	})
+}
+
 func TestAnAdoptionKeepsThePassphrase(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		d.write("words", "correct horse")

@@ -59,6 +59,20 @@ var allSecrets = []secretRow{
 		make: func(*keeping) {}, works: func(k *keeping) error { return k.signs(keyIn(k.run("context env")), "") },
 		named:   `of account \d+ is lost: chasqui (key rotate .*)`,
 		replace: func(k *keeping, step string) { k.run(step + " --data " + k.data) }},
+	{name: "passphrase of the backups", origins: []string{"passphrase.go WrapPassphrase"},
+		make: func(k *keeping) {
+			words := filepath.Join(k.t.TempDir(), "words")
+			require.NoError(k.t, os.WriteFile(words, []byte("correct horse"), 0o600))
+			k.run("keyring set-passphrase " + filepath.Join(k.data, keyringFile) + " --passphrase " + words)
+		},
+		works: func(k *keeping) error {
+			said := runCommand(k.t, "backup "+filepath.Join(k.t.TempDir(), "backup")+" --data "+k.data)
+			if !strings.Contains(said, "needs only the passphrase") {
+				return fmt.Errorf("the backup does not carry the keyring: %s", said)
+			}
+			return nil
+		},
+		named: `chasqui keyring set-passphrase`},
 	{name: "access keys of a user",
 		make: func(k *keeping) {
 			k.run("user create ann --data " + k.data)
@@ -119,8 +133,9 @@ var allSecrets = []secretRow{
 // unkept are functions that encrypt nothing which a change of the keyring could break.
 var unkept = []string{"keyring.go encrypt", "secret.go Serve" /* for EncryptSecret */, "sessions.go NewSession",
 	/* EncryptSession */
-	"send.go encryptInto" /* Encrypt */, "rotate.go Export", /* a passphrase decrypts it */
-	"awskms.go Wrap", /* the key service decrypts it */
+	"send.go encryptInto" /* Encrypt */, "rotate.go exportWith", /* a passphrase decrypts it */
+	"restore.go RewrapRestored", /* for data keys and access keys */
+	"awskms.go Wrap",            /* the key service decrypts it */
 	"backup.go BackupKeys" /* a backup is restored with the keyring of its time */}
 
 func replaceWith(secret string) func(*keeping, string) {

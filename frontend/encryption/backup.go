@@ -24,7 +24,7 @@ const MethodBackup rpc.Method = 129
 // BackupKeys returns the keys that may have signed a backup and encrypted its secrets. A new backup uses the first one.
 // They decrypt no message, and nothing of another backup. Those of retired keys come last.
 func (k *Keyring) BackupKeys(backup uint64) [][]byte {
-	return k.forRestores().Derive(fmt.Sprintf("backup %d", backup))
+	return k.ForRestores().Derive(fmt.Sprintf("backup %d", backup))
 }
 
 // ServeBackups makes a frontend's RPC server answer MethodBackup. The keyring may be nil. Otherwise wrong reports
@@ -174,6 +174,6 @@ func (k *Keyring) CheckDataKey(record *catalog.DataKey) error {
 	if record.KMS != "" {
 		return nil
 	}
-	_, err := k.forRestores().decrypt(record.Wrapped, dataKeyAAD(record))
+	_, err := k.ForRestores().decrypt(record.Wrapped, dataKeyAAD(record))
 	return err
 }

@@ -104,7 +104,7 @@ func parseNeeded(response []byte, hasSigned func(backupKey []byte) bool) (finger
 
 // HasAll reports whether the keyring has all keys of a result of FetchNeeded. Retired keys count.
 func (k *Keyring) HasAll(fingerprints []byte) bool {
-	all := k.forRestores()
+	all := k.ForRestores()
 	for one := range slices.Chunk(fingerprints, sha256.Size) {
 		if all.use(one) == NotKnown {
 			return false

@@ -25,8 +25,8 @@ func NeedsRetiredKey(err error) bool {
 // allKeys returns the keys in use, followed by the retired ones.
 func (k *Keyring) allKeys() [][keyBytes]byte { return slices.Concat(k.keys, k.retired) }
 
-// forRestores returns a keyring in which the retired keys decrypt too.
-func (k *Keyring) forRestores() *Keyring { return newKeyring(k.allKeys()) }
+// ForRestores returns a keyring in which the retired keys decrypt too. No frontend may serve clients with it.
+func (k *Keyring) ForRestores() *Keyring { return newKeyring(k.allKeys()) }
 
 // RewrapRestored changes the records of a backup so that frontends with this keyring can decrypt them. It uses the
 // retired keys, and the keyrings that backups have carried. What none of these decrypts stays as it is.

@@ -79,6 +79,8 @@
 //	backup_turns.go     the lease that allows one backup at a time
 //	backup_reports.go   the results of inspections of backup destinations
 //	backup_keys.go      the encryption keys that a backup needs
+//	backup_passphrase.go  the passphrase of backups, and the exports of the keyring
+//	queue_sequence.go   the sequence numbers of a restored FIFO queue
 //	cell.go             cells: groups of backend hosts with their own slots
 //	cell_slots.go       adding slots to a cell
 //	cell_evacuation.go  moving partitions out of cells and overfull slots

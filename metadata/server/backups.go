@@ -8,6 +8,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 )
 
 // This file tells operators about their backups. Machines inspect the destinations to which they write backups, and
@@ -39,9 +40,8 @@ func backupDestinations(backups *catalog.Backups, now time.Time) (all []metadata
 	return all
 }
 
-// backupProblems returns warnings about backups that have vanished or lack their keys, and about destinations on the
-// same disk as the data. The warnings are derived from the catalog, so they survive a restart, and also cover the
-// backups of commands.
+// backupProblems returns warnings about backups that have vanished, and about destinations on the same disk as the
+// data. The warnings are derived from the catalog, so they survive a restart, and also cover the backups of commands.
 func backupProblems(backups *catalog.Backups, now time.Time) (problems []health.Problem) {
 	nowMs := now.UnixMilli()
 	for _, r := range backups.Reports {
@@ -66,11 +66,14 @@ func backupProblems(backups *catalog.Backups, now time.Time) (problems []health.
 			problems = append(problems, health.Problem{Code: health.BackupSameDisk, Subject: r.Machine, Text: text})
 		}
 	}
-	return append(problems, keyringProblems(backups)...)
+	return problems
 }
 
 // keyringProblems returns a warning if the backups would be unreadable after the loss of the cluster's machines.
-func keyringProblems(backups *catalog.Backups) []health.Problem {
+func keyringProblems(backups *catalog.Backups, level int) []health.Problem {
+	if level < feature.BackupPassphrases { // the catalog can record neither remedy yet
+		return nil
+	}
 	var text string
 	switch backups.KeyringRisk() {
 	case catalog.NoKeyringRisk:

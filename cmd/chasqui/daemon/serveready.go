@@ -153,7 +153,7 @@ func (m *allRoles) firstKeyCommand(ctx context.Context) string {
 
 // describeNewAlone returns what the operator of a new single machine must know.
 func (m *allRoles) describeNewAlone() string {
-	return "This is a new cluster with one copy of its data. Backups cannot be read without its keyring, so keep a copy " +
-		"elsewhere: " + os.Args[0] + " keyring export " + cli.Quote(filepath.Join(m.Data, keyringFile)) +
-		" COPY --passphrase FILE\n"
+	return "This is a new cluster with one copy of its data. Its backups need a passphrase to survive the loss of " +
+		"this machine: " + os.Args[0] + " keyring set-passphrase " + cli.Quote(filepath.Join(m.Data, keyringFile)) +
+		" --passphrase FILE\n"
 }

@@ -35,6 +35,9 @@ func findKeys(ctx context.Context, c *Command, g *cli.Global, hosts []*datadir.S
 	if err != nil && (c.Keyring != "" || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, err
 	}
+	if keyring != nil {
+		keyring = keyring.ForRestores() // the directory may be older than the last key rotation
+	}
 	e.keyring = keyring
 	use := func(keys encryption.Store) func() {
 		e.keys = encryption.NewDataKeys(e.host, keys, keyring, nil)

@@ -109,6 +109,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	encryption.MethodBackup: {"keyring_backup", frontendHost},
 	encryption.MethodShare:  {"keyring_share", frontendHost},
 	encryption.MethodSave:   {"keyring_save", frontendHost},
+	encryption.MethodExport: {"keyring_export", frontendHost},
 	encryption.MethodNeeded: {"keyring_needed", frontendHost},
 	peek.Method:             {"frontend_peek", frontendHost},
 	peek.MethodRemove:       {"frontend_remove", frontendHost},
@@ -234,6 +235,7 @@ var callers = map[rpc.Method][]string{
 	encryption.MethodRewrap: {operator},
 	encryption.MethodBackup: {operator},
 	encryption.MethodSave:   {operator},
+	encryption.MethodExport: {operator},
 	encryption.MethodNeeded: {operator},
 	encryption.MethodShare:  {everyRole},
 }

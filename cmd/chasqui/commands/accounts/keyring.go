@@ -238,7 +238,7 @@ type keyringForgetCommand struct {
 func (*keyringForgetCommand) Help() string {
 	return `Retires all keys except the active one, which is the first in the file. See "chasqui keyring add --help" for
 the complete procedure. A retired key stays in the file, but frontends accept nothing that it has encrypted. Only
-"chasqui restore" uses it, for earlier backups. To destroy it, delete its line from the file.
+"chasqui restore" and "chasqui export" use it, for earlier backups and old disks. To destroy it, delete its line.
 
 This also ends the role sessions that started before the rotation, so wait 12 hours after the rotation: no session
 lasts longer. Web console links from before the rotation stop working too. The cluster must have level 13, because

@@ -26,10 +26,12 @@ type keyringRenewCommand struct {
 
 // Help is shown by chasqui keyring renew --help.
 func (*keyringRenewCommand) Help() string {
-	return `Use this command only if no copy of the old keyring exists. First create a new keyring ("chasqui keyring
-create") and start all frontends with it. Existing messages can never be read again, including those that are waiting
-for topic subscribers. The command disables the existing access keys, and lists every secret that you must set again.
-Run it again to see which secrets remain.
+	return `Use this command only if no copy of the old keyring exists. A backup with a passphrase has one ("chasqui keyring
+import").
+
+First create a new keyring ("chasqui keyring create") and start all frontends with it. Existing messages can never be
+read again, including those that are waiting for topic subscribers. The command disables the existing access keys, and
+lists every secret that you must set again. Run it again to see which secrets remain.
 
 Replace each access key with "chasqui key rotate". Until the secrets of pushes, sources and webhooks are set again,
 their messages wait and webhooks get 500. The key that signs the messages of topics is replaced automatically, and has
@@ -47,7 +49,7 @@ old messages block their queues: then run chasqui queue purge QUEUE
 role sessions have ended: applications must assume their roles again
 web console links are no longer valid: chasqui console prints a new link
 topics sign with a new key: subscribers find its certificate at SigningCertURL
-old backups cannot be read: make a new backup
+backups have lost their passphrase: run chasqui keyring set-passphrase, and make a new backup
 `
 
 // Run replaces the data keys that the keyring does not open, and says what else is lost. Each step can be repeated.
@@ -70,6 +72,9 @@ func (c *keyringRenewCommand) Run(g *cli.Global) error {
 			return true, purgeSubscriptions(ctx, admin, record.Account, records)
 		})
 		if err != nil {
+			return err
+		}
+		if err := rewrapPassphrase(ctx, admin, random, keyring); err != nil {
 			return err
 		}
 		if err := disableLostKeys(ctx, admin, keyring, steps); err != nil {
