@@ -65,6 +65,8 @@ type caller struct {
 	invocationID string
 	// bodyBytes is the size of the request's body.
 	bodyBytes int
+	// policyWithoutTarget is the request's RedrivePolicy if its dead-letter queue does not exist.
+	policyWithoutTarget string
 
 	// Authorization.
 

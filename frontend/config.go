@@ -51,6 +51,8 @@ type Config struct {
 	// SingleAccount puts all callers and queue URLs into DefaultAccount. It also imitates ElasticMQ, and has no effect
 	// with authentication.
 	SingleAccount bool
+	// LongRetention makes 14 days the default retention of new queues, because ElasticMQ keeps messages forever.
+	LongRetention bool
 
 	// RequestTimeout bounds the time from the end of a request's body to its response. A long poll gets its wait time in
 	// addition.

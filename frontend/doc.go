@@ -104,6 +104,7 @@
 // Dead-letter queues:
 //
 //	redrive_policy.go     the attributes RedrivePolicy and RedriveAllowPolicy
+//	redrive_missing.go    reports a missing dead-letter queue after all other mistakes
 //	redrive_tasks.go      StartMessageMoveTask, CancelMessageMoveTask and ListMessageMoveTasks
 //	redrive_origins.go    lists where dead letters come from
 //	redrive_retention.go  the retention of dead-letter queues that chasqui creates itself

@@ -44,7 +44,7 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 		}
 	}
 	if err != nil {
-		return nil, withAPIAttributeName(err)
+		return nil, s.explainRejection(ctx, c, request.Account, request.Name, err)
 	}
 
 	s.records.Store(record)
@@ -432,7 +432,7 @@ func (s *Server) changeQueue(ctx context.Context, c *caller, request metadata.Se
 		return nil, tooManyTags(request.Name)
 	}
 	if err != nil {
-		return nil, withAPIAttributeName(err)
+		return nil, s.explainRejection(ctx, c, request.Account, request.Name, err)
 	}
 
 	s.records.Store(record)

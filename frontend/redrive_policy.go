@@ -177,7 +177,10 @@ func (s *Server) checkRedriveTarget(ctx context.Context, c *caller, name string,
 	record, err := s.catalog.GetQueue(ctx, c.account, deadLetter.Name)
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
-		return invalid("Dead letter target does not exist.")
+		if strings.HasSuffix(deadLetter.Name, fifoSuffix) != fifo {
+			return invalid("Dead-letter queue must be same type of queue as the source.")
+		}
+		return s.deferMissingTarget(c, patch)
 	case err != nil:
 		return fmt.Errorf("look up the dead-letter queue: %w", err)
 	case record.LogID != 0:

@@ -41,14 +41,19 @@ func (c *caller) markImplicitRetention(tags map[string]string) map[string]string
 
 // createOrMatch creates a queue, or returns the existing one if its attributes match. If the request has the default
 // retention and the existing queue has an implicit one, createOrMatch changes the request to the queue's value and
-// tries again.
+// tries again. With Config.LongRetention, 14 days are the default, and always count as implicit.
 func (s *Server) createOrMatch(ctx context.Context, request *metadata.CreateRequest) (*catalog.Queue, error) {
+	acceptsAny := s.config.LongRetention && !slices.Contains(request.Given, retentionAttribute)
+	if acceptsAny {
+		request.Given = append(request.Given, retentionAttribute)
+		request.Attributes.MessageRetentionPeriod = queue.RetentionMsMax / 1000
+	}
 	record, err := s.catalog.CreateQueue(ctx, *request)
 	conflict, ok := errors.AsType[*metadata.QueueExistsError](err)
 	conflictsInRetention := ok && conflict.Attribute == retentionAttribute
 	const fifo = false // both types of queue have the same default
 	declaresDefault := request.Attributes.MessageRetentionPeriod == catalog.DefaultAttributes(fifo).MessageRetentionPeriod
-	if !conflictsInRetention || !declaresDefault {
+	if !conflictsInRetention || !(declaresDefault || acceptsAny) {
 		return record, err
 	}
 
@@ -58,7 +63,7 @@ func (s *Server) createOrMatch(ctx context.Context, request *metadata.CreateRequ
 		return nil, conflict
 	case err != nil:
 		return nil, err
-	case !hasImplicitRetention(existing):
+	case !acceptsAny && !s.hasImplicitRetention(existing):
 		return nil, conflict
 	}
 	request.Attributes.MessageRetentionPeriod = existing.Attributes.MessageRetentionPeriod
@@ -67,9 +72,9 @@ func (s *Server) createOrMatch(ctx context.Context, request *metadata.CreateRequ
 
 // hasImplicitRetention reports whether a queue has the tag and still has 14 days. The tag alone is not enough, because
 // an older frontend does not remove it when a client sets the retention.
-func hasImplicitRetention(record *catalog.Queue) bool {
+func (s *Server) hasImplicitRetention(record *catalog.Queue) bool {
 	isLongest := int64(record.Attributes.MessageRetentionPeriod)*1000 == queue.RetentionMsMax
-	return isLongest && record.Tags[implicitRetentionTag] != ""
+	return isLongest && (record.Tags[implicitRetentionTag] != "" || s.config.LongRetention)
 }
 
 // endImplicitRetention extends a request that sets the retention, so that it also removes the tag.

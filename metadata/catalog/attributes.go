@@ -101,7 +101,8 @@ type Attributes struct {
 	FifoThroughputLimit string
 	// Partitions is the number of partitions at creation. len(Queue.Slots) also counts those that were added later.
 	Partitions int
-	// DeletionProtection means that only a forced deletion can delete the queue. Frontends also reject purges.
+	// DeletionProtection means that only a forced deletion can delete the queue, and that its retention cannot be
+	// shortened. Frontends also reject purges.
 	DeletionProtection bool
 	// Delivery is the delivery guarantee. It cannot be DeliverAtLeastOnce on a FIFO queue, which always deduplicates.
 	Delivery string
@@ -223,7 +224,7 @@ var attributeTable = withFieldIndexes([]Attribute{
 		Help: "more partitions give more throughput. With several, a FIFO queue needs " +
 			"`DeduplicationScope=messageGroup`. Only `chasqui queue grow` can [add partitions](scaling.md) later. " +
 			"The value is their initial number"},
-	{Name: "DeletionProtection", Help: "rejects DeleteQueue and PurgeQueue"},
+	{Name: "DeletionProtection", Help: "rejects DeleteQueue, PurgeQueue and a shorter retention"},
 	{Name: attributeNameDelivery, defaultValue: DeliverAtLeastOnce,
 		ImmutableReason: "how often messages are delivered is fixed at creation",
 		Values:          []string{DeliverAtLeastOnce, DeliverAtMostOnce, DeliverExactlyOnce},

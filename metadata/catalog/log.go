@@ -108,6 +108,9 @@ func (c *Catalog) prepareConsumerGroup(command *Command, group *Attributes) (log
 	if !command.Patch.has(attributeNameRetention) {
 		group.MessageRetentionPeriod = consumerGroupRetentionSeconds
 	}
+	if rejection := checkTarget(group); rejection != nil { // a rejected command must not abort the migration below
+		return nil, rejection
+	}
 
 	// When a partition of the log migrates to another slot, both slots must know all consumer groups of the log. So a
 	// migration in progress is aborted. The abort replaces the log's record, so the record is read again.

@@ -41,6 +41,9 @@ func (c *Catalog) createQueue(command *Command) *Result {
 			return rejection
 		}
 	}
+	if rejection := checkTarget(&attributes); rejection != nil {
+		return rejection
+	}
 
 	// The number of the shard is in the high bits of the ID, so the ID is unique even if the catalog has several shards.
 	c.lastQueueID++
@@ -166,6 +169,9 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
+	if rejection := checkTarget(&next.Attributes); rejection != nil {
+		return rejection
+	}
 
 	// Messages must not expire while they are being imported, so the import's duration is added to the retention. That
 	// extension lasts until a client changes the retention.
@@ -217,6 +223,9 @@ func (c *Catalog) checkChangedAttributes(q *Queue, next *Attributes) *Result {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
 	if rejection := c.checkConsumerGroupDelay(q.Attributes.DelaySeconds, next); rejection != nil {
+		return rejection
+	}
+	if rejection := c.checkProtectedRetention(q, next); rejection != nil {
 		return rejection
 	}
 	return c.checkSource(q, next)

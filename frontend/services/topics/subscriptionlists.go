@@ -145,9 +145,10 @@ func (s *Service) setSubscriptionAttributes(
 	if q.AttributeName == severalAttribute {
 		removes = given[subscriptionDeadLetter] == ""
 	}
-	return protocol.Empty{}, s.changeSettingsIf(ctx, c, func(present settings) error {
+	attributes, isDryRun := cutDryRun(given.pairs())
+	err = s.changeSettingsIf(ctx, c, func(present settings) error {
 		var pairs []protocol.Pair
-		for _, pair := range given.pairs() {
+		for _, pair := range attributes {
 			if pair.Name == subscriptionFilter || pair.Name == subscriptionDeadLetter {
 				delete(present, pair.Name) // the old filter need not fit a new scope
 			}
@@ -161,6 +162,13 @@ func (s *Service) setSubscriptionAttributes(
 		}
 		maps.Copy(present, changes)
 		deadLetter, _ := deadLetterOf(changes[subscriptionDeadLetter])
-		return s.checkTaker(ctx, t, deadLetter)
+		if err := s.checkTaker(ctx, t, deadLetter); err != nil || !isDryRun {
+			return err
+		}
+		return errDryRun
 	})
+	if errors.Is(err, errDryRun) {
+		err = nil
+	}
+	return protocol.Empty{}, err
 }

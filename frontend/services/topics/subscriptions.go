@@ -96,8 +96,9 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	if err != nil {
 		return nil, err
 	}
+	attributes, isDryRun := cutDryRun(q.Attributes)
 	given, err := s.changesOf(
-		subscriptionAttributes, t.record.FIFO, settings{subscriptionProtocol: q.Protocol}, q.Attributes,
+		subscriptionAttributes, t.record.FIFO, settings{subscriptionProtocol: q.Protocol}, attributes,
 	)
 	if invalid := (*invalidValueError)(nil); errors.As(err, &invalid) {
 		return nil, sns.Invalid(invalid.Error())
@@ -112,6 +113,9 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	stored, err := s.loginSettings(ctx, t.record.Account, t.arn.Topic, login)
 	if err != nil {
 		return nil, err
+	}
+	if isDryRun {
+		return &sns.SubscriptionResponse{SubscriptionArn: "dry run"}, nil
 	}
 	for _, known := range t.subscriptions {
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {

@@ -259,4 +259,8 @@ const (
 	SequenceBases = 13
 	// BackupPassphrases lets backups carry the keyring, the catalog record its exports, and its file keep retired keys.
 	BackupPassphrases = 13
+	// ProtectedRetention makes deletion protection reject a shorter retention.
+	ProtectedRetention = 13
+	// MissingTargetLast lets frontends send catalog.MissingTarget. Earlier catalogs would store it.
+	MissingTargetLast = 13
 )

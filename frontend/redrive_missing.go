@@ -1,0 +1,45 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
+)
+
+// This file reports a missing dead-letter queue only if nothing else is wrong with a request. Our tools rely on that
+// (catalog.MissingTarget).
+
+// deferMissingTarget is called for a RedrivePolicy whose dead-letter queue does not exist. It changes the patch so that
+// the catalog will reject it, or returns the error at once if some hosts are too old for that.
+func (s *Server) deferMissingTarget(c *caller, patch *catalog.Patch) error {
+	c.policyWithoutTarget = patch.Values.RedrivePolicy
+	if s.records.Level() < feature.MissingTargetLast {
+		return c.missingTargetError()
+	}
+	patch.Values.RedrivePolicy = catalog.MissingTarget
+	return nil
+}
+
+func (c *caller) missingTargetError() error {
+	return invalidParameter(c.policyWithoutTarget, "RedrivePolicy", "Dead letter target does not exist.")
+}
+
+// explainRejection converts the catalog's rejection of a queue's attributes to an API error.
+func (s *Server) explainRejection(ctx context.Context, c *caller, account, name string, err error) error {
+	if invalid, ok := errors.AsType[*metadata.InvalidAttributeError](err); ok && invalid.Reason == catalog.MissingTarget {
+		return c.missingTargetError()
+	}
+	conflict, ok := errors.AsType[*metadata.QueueExistsError](err)
+	if !ok || conflict.Attribute != "RedrivePolicy" || c.policyWithoutTarget == "" {
+		return withAPIAttributeName(err)
+	}
+	// The existing queue may have the requested policy, if its dead-letter queue was deleted. That is no conflict.
+	existing, lookupErr := s.catalog.GetQueue(ctx, account, name)
+	if lookupErr != nil || catalog.SamePolicy(existing.Attributes.RedrivePolicy, c.policyWithoutTarget) {
+		return c.missingTargetError()
+	}
+	return withAPIAttributeName(err)
+}
