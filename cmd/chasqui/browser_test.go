@@ -157,9 +157,17 @@ func (v *visitor) leaveDeadLetters() {
 
 func (v *visitor) useQueues() {
 	const page = "queues/mail"
+	v.use("queues", "Create a queue", "name: 'no name', dead: 'unwanted'", "Can only include")
+	v.use("queues", "Create a queue", "name: 'letters', dead: 'unwanted'", "A queue already exists")
+	v.use("queues/letters", "Change Settings", "DelaySeconds: '1d', dead: 'unwanted'", "Invalid value")
+	require.NotContains(v, mustRun(v.T, "queue ls"), "unwanted")
 	v.use("queues", "Create a queue", "name: 'mail', dead: 'mail-dead'", "mail")
 	v.shows("queue show mail-dead", "MessageRetentionPeriod +1209600")
 	v.use(page, "Send a message", "body: 'hello'", "Sent")
+	v.do("openDialog('queues/%s/mail', 'Change Settings')", account)
+	require.Regexp(v, "^Not saved yet: a shorter retention", v.do("submit({MessageRetentionPeriod: '1d'}, true)"))
+	v.shows("queue show mail", "MessageRetentionPeriod +345600")
+	require.Regexp(v, "^Saved", v.do("submit({confirm: 'mail'})"))
 	v.use(page, "Pause…", "", "mail is paused")
 	v.use(page, "Resume…", "", "mail is resumed")
 	v.use(page, "Change Settings", "receives: 7", "Not saved", "queue set mail --dlq other --tag team=blue")
@@ -179,8 +187,12 @@ func (v *visitor) useQueues() {
 func (v *visitor) useTopics() {
 	const page = "topics/news"
 	v.use("topics", "Create a topic", "name: 'news'", "news")
+	v.use(page, "Subscribe…", "endpoint: 'points', filter: '{', dead: 'mail-dead'", "Invalid parameter")
+	v.use(page, "Subscribe…", "endpoint: 'missing', dead: 'mail-dead'", ".*does not exist")
+	require.NotContains(v, mustRun(v.T, "queue show points")+mustRun(v.T, "queue show mail-dead"), ":news")
 	v.use(page, "Subscribe…", "endpoint: 'points'", "Subscribed")
 	v.use(page, "Add a dead-letter queue…", "", "Not saved", "topic set-subscription news points --dead-letter other")
+	require.NotContains(v, mustRun(v.T, "queue ls"), "news-undelivered")
 	v.use("topics/paid", "Add a dead-letter queue…", "", "paid-undelivered gets")
 	v.shows("queue show paid-undelivered", "MessageRetentionPeriod +1209600")
 	v.use(page, "Publish a message", "Message: 'headline'", "Published")

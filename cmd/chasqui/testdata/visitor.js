@@ -119,7 +119,7 @@ async function openDialog(page, text) {
 }
 
 // submit returns the dialog's error, the page's message, or else the heading of the page that follows.
-async function submit(fields) {
+async function submit(fields, staysOpen = false) {
   const form = one('dialog form');
   for (const [name, value] of Object.entries(fields)) form.elements[name].value = value;
   form.dispatchEvent(new Event('input'));
@@ -127,6 +127,7 @@ async function submit(fields) {
   one('dialog button:is(.main, .danger)').click();
   await until(() => !one('dialog') || one('dialog [role=alert]').textContent);
   const said = (one('dialog [role=alert]') ?? one('#said')).textContent;
+  if (staysOpen) return said;
   await closeDialog();
   await settle();
   return said || one('h1').textContent;

@@ -51,6 +51,9 @@ func (f *fake) visitTopic(action string, body []byte) (status int, answer []byte
 		return http.StatusNotFound,
 			[]byte(`{"__type":"com.amazonaws.sqs#NotFoundException","message":"Topic does not exist"}`)
 	}
+	if strings.Contains(string(body), "ChasquiDryRun") {
+		return http.StatusOK, []byte("{}")
+	}
 	if action != "GetTopicAttributes" {
 		f.actions, f.last = append(f.actions, action), body
 	}

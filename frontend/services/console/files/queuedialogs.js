@@ -22,23 +22,27 @@ export function createQueue(view) {
       ${field('receives', 'Maximum receives', { type: 'number', min: 1, max: 1000, value: 5 })}`,
     async run({ name, order, dead, receives }) {
       const given = name.trim(), full = order && !given.endsWith('.fifo') ? `${given}.fifo` : given;
-      const Attributes = { ...(order && { FifoQueue: 'true' }), ...(dead.trim() && { RedrivePolicy: await redrivePolicy(view, account, order, dead, receives) }) };
-      await act('CreateQueue', { QueueName: full, Attributes }, { account });
+      await withDeadLetterQueue(view, account, order, dead, receives, (RedrivePolicy) => act('CreateQueue',
+        { QueueName: full, Attributes: { ...(order && { FifoQueue: 'true' }), ...(RedrivePolicy && { RedrivePolicy }) } }, { account }));
       return () => view.go(`/console/queues/${account}/${full}`);
     },
   });
 }
 
-// redrivePolicy says after how many receives messages go to a dead-letter queue, which it creates if there is none of the name.
-async function redrivePolicy(view, account, fifo, dead, receives) {
+// withDeadLetterQueue calls request with a redrive policy, which is '' without a name. It creates a missing dead-letter queue only after
+// it has tried the request. The server reports all other mistakes before the missing queue, so these leave nothing behind.
+async function withDeadLetterQueue(view, account, fifo, dead, receives, request) {
   const given = dead.trim(), name = fifo && !given.endsWith('.fifo') ? `${given}.fifo` : given;
-  try {
-    await load(`queue?${new URLSearchParams({ account, name })}`);
-  } catch (error) {
-    if (error.code !== 'QueueDoesNotExist') throw error;
+  const policy = given && JSON.stringify({ deadLetterTargetArn: arnOf(view, account, name), maxReceiveCount: String(receives || 5) });
+  const unless = (isExpected) => (error) => {
+    if (!isExpected(error)) throw error;
+  };
+  const exists = !given || await load(`queue?${new URLSearchParams({ account, name })}`).catch(unless((error) => error.code === 'QueueDoesNotExist'));
+  if (!exists) {
+    await request(policy).catch(unless((error) => error.message.includes('Dead letter target does not exist')));
     await createDeadLetterQueue(account, name, fifo);
   }
-  return JSON.stringify({ deadLetterTargetArn: arnOf(view, account, name), maxReceiveCount: String(receives || 5) });
+  await request(policy);
 }
 
 // createDeadLetterQueue creates a queue with the longest retention, because the time that a message has spent in its source counts too.
@@ -149,21 +153,39 @@ const largest = 'MaximumMessageSize';
 export function editQueue(view, queue) {
   const policy = queue.attributes.RedrivePolicy ? JSON.parse(queue.attributes.RedrivePolicy) : {};
   const before = policy.deadLetterTargetArn?.split(':').pop() ?? '';
+  const shortening = shorteningGuard(queue);
   openForm({
     title: `Settings of ${queue.name}`, submit: 'Save',
     fields: () => html`<p class="soft">Enter durations such as 30s, 5m, 12h or 4d.</p>${each(settings, ([name]) => name, ([name, words]) => field(name, words, { value: span(queue.attributes[name]), required: true, hint: queue.limits && `At most ${span(queue.limits[name])}.` }))}
       ${field(largest, 'Maximum message size', { hint: 'From 1KiB to 1MiB. A number without a unit means bytes.', value: queue.attributes[largest], required: true })}
       ${field('dead', 'Dead-letter queue', { value: before, hint: 'Leave it empty for none. It is created if it does not exist.' })}
-      ${field('receives', 'Maximum receives', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}`,
+      ${field('receives', 'Maximum receives', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}${shortening.draw()}`,
     async run(values) {
       const dead = values.dead.trim(), Attributes = Object.fromEntries([...settings.map(([name]) => [name, secondsIn(values[name])]), [largest, bytesIn(values[largest])]].filter(([name, value]) => value !== queue.attributes[name]));
-      if (dead !== before || (dead && Number(values.receives) !== Number(policy.maxReceiveCount))) Attributes.RedrivePolicy = dead ? await redrivePolicy(view, queue.account, queue.fifo, dead, values.receives) : '';
-      if (!Object.keys(Attributes).length) return 'Nothing was changed.';
-      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes }, 'RedrivePolicy' in Attributes ? ifUnchanged(queue, 'RedrivePolicy') : queue)
+      const relinks = dead !== before || (dead && Number(values.receives) !== Number(policy.maxReceiveCount));
+      if (!relinks && !Object.keys(Attributes).length) return 'Nothing was changed.';
+      shortening.check(Number(Attributes.MessageRetentionPeriod) < Number(queue.attributes.MessageRetentionPeriod), values);
+      await withDeadLetterQueue(view, queue.account, queue.fifo, relinks ? dead : '', values.receives, (RedrivePolicy) => act('SetQueueAttributes',
+        { QueueUrl: queue.url, Attributes: { ...Attributes, ...(relinks && { RedrivePolicy }) } }, relinks ? ifUnchanged(queue, 'RedrivePolicy') : queue))
         .catch(onConflict('the redrive policy'));
       return `Saved. All hosts have the new settings.${await retentionNote(queue, dead, secondsIn(values.MessageRetentionPeriod))}`;
     },
   });
+}
+
+// shorteningGuard makes a dialog ask for the name of the queue, as a purge does, before it shortens the retention of messages. The server
+// rejects that for a protected queue.
+function shorteningGuard(queue) {
+  const mayLose = (total(queue) > 0 || isLog(queue.attributes)) && queue.attributes.ChasquiDeletionProtection !== 'true';
+  let asked = false;
+  return {
+    draw: () => (asked ? confirmed(queue.name) : ''),
+    check(shortens, { confirm }) {
+      if (!shortens || !mayLose || confirm === queue.name) return;
+      asked = true;
+      throw new Error(`Not saved yet: a shorter retention permanently deletes the older messages of ${queue.name}. Type its name to confirm.`);
+    },
+  };
 }
 
 // retentionNote warns of a dead-letter queue that keeps messages for less time than its source, as far as the user may see it.
@@ -175,16 +197,29 @@ async function retentionNote({ account, fifo }, name, seconds) {
 
 export function editTags(queue) {
   const tags = pairsEditor('tag', Object.entries(queue.tags).map(([name, value]) => ({ name, value })));
+  const shortening = shorteningGuard(queue);
   openForm({
-    title: `Tags of ${queue.name}`, submit: 'Save', fields: tags.draw,
-    async run() {
+    title: `Tags of ${queue.name}`, submit: 'Save', fields: (draw) => html`${tags.draw(draw)}${shortening.draw()}`,
+    async run(values) {
       const typed = new Map(tags.pairs().map(({ name, value }) => [name, value])), TagKeys = Object.keys(queue.tags).filter((key) => !typed.has(key));
       const Tags = Object.fromEntries([...typed].filter(([name, value]) => value !== queue.tags[name])); // the other tags may have newer values
+      shortening.check(shortensLog(queue.attributes, Tags, TagKeys), values);
       if (Object.keys(Tags).length) await act('TagQueue', { QueueUrl: queue.url, Tags }, queue);
-      if (TagKeys.length) await act('UntagQueue', { QueueUrl: queue.url, TagKeys }, queue);
+      if (TagKeys.length) {
+        await act('UntagQueue', { QueueUrl: queue.url, TagKeys }, queue).catch((error) => {
+          throw Object.keys(Tags).length ? new Error(`The new tags were saved, but none was removed: ${error.message}`) : error;
+        });
+      }
       return 'Saved.';
     },
   });
+}
+
+// shortensLog reports whether a log keeps fewer messages after its tags, which can set attributes, have changed.
+function shortensLog(attributes, added, removed) {
+  const period = removed.includes('chasqui:RetentionPeriod') ? attributes.MessageRetentionPeriod : added['chasqui:RetentionPeriod'];
+  return isLog(attributes) && (Number(period) < Number(attributes.ChasquiRetentionPeriod || attributes.MessageRetentionPeriod)
+    || Number(added['chasqui:RetentionBytes']) < Number(attributes.ChasquiRetentionBytes || Infinity));
 }
 
 // originsOf returns whose messages a dead-letter queue may have: names of queues, and words about subscriptions.

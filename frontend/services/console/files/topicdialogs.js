@@ -36,16 +36,17 @@ export function subscribe(topic) {
       ${field('dead', 'Dead-letter queue', { hint: 'Optional. Gets the messages that cannot be delivered. The queue must exist.' })}`,
     async run({ endpoint, raw, filter, body, dead }) {
       const protocol = /^(https?):\/\//i.exec(endpoint.trim())?.[1].toLowerCase() ?? 'sqs';
-      const deadLetterTargetArn = dead.trim() && await letSend(topic, dead.trim());
-      await ask('Subscribe', {
-        TopicArn: topic.arn, Protocol: protocol, Endpoint: protocol === 'sqs' ? await letSend(topic, endpoint.trim()) : endpoint.trim(),
+      const subscriber = protocol === 'sqs' ? endpoint.trim() : '';
+      const Endpoint = subscriber ? await arnOf(topic, subscriber) : endpoint.trim(), deadLetterTargetArn = dead.trim() && await arnOf(topic, dead.trim());
+      const request = (ChasquiDryRun) => ask('Subscribe', {
+        TopicArn: topic.arn, Protocol: protocol, Endpoint,
         ...entries({
           RawMessageDelivery: raw && 'true', FilterPolicyScope: filter.trim() && body && 'MessageBody', FilterPolicy: filter.trim(),
-          RedrivePolicy: deadLetterTargetArn && JSON.stringify({ deadLetterTargetArn }),
+          RedrivePolicy: deadLetterTargetArn && JSON.stringify({ deadLetterTargetArn }), ChasquiDryRun,
         }),
       }, topic);
-      // Before the subscription was there, a concurrent "chasqui queue apply" may have removed the statements as leftovers.
-      for (const name of [protocol === 'sqs' && endpoint.trim(), dead.trim()].filter(Boolean)) await letSend(topic, name);
+      await request('true');
+      await withGrants(topic, [subscriber, dead.trim()].filter(Boolean), () => request(''));
       return protocol === 'sqs' ? 'Subscribed.' : 'The subscription is pending until the server confirms it.';
     },
   });
@@ -58,15 +59,15 @@ export function addDeadLetters(topic, { arn }, subscriber) {
     title: `Add a dead-letter queue for ${subscriber}`, submit: 'Add the queue',
     fields: () => field('name', 'Queue', { required: true, autofocus: true, value: `${topic.name.slice(0, topic.name.length - end.length).slice(0, 60)}-undelivered${end}`, hint: 'It is created if it does not exist. Messages that were already lost are not recovered.' }),
     async run({ name }) {
-      const queue = name.trim();
-      await load(`queue?${new URLSearchParams({ account: topic.account, name: queue })}`).catch((error) => {
+      const queue = name.trim(), RedrivePolicy = JSON.stringify({ deadLetterTargetArn: topic.arn.replace(':sns:', ':sqs:').replace(/[^:]*$/, () => queue) });
+      const set = (AttributeName, AttributeValue) => ask('SetSubscriptionAttributes', { SubscriptionArn: arn, AttributeName, AttributeValue },
+        ifUnchanged(topic, 'RedrivePolicy')).catch(onConflict('the dead-letter queue'));
+      await set('ChasquiAttributes', JSON.stringify({ RedrivePolicy, ChasquiDryRun: 'true' }));
+      await loadQueue(topic, queue).catch((error) => {
         if (error.status !== 400 && error.status !== 404) throw error;
         return createDeadLetterQueue(topic.account, queue, end);
       });
-      await ask('SetSubscriptionAttributes', {
-        SubscriptionArn: arn, AttributeName: 'RedrivePolicy', AttributeValue: JSON.stringify({ deadLetterTargetArn: await letSend(topic, queue) }),
-      }, ifUnchanged(topic, 'RedrivePolicy')).catch(onConflict('the dead-letter queue'));
-      await letSend(topic, queue); // as in subscribe
+      await withGrants(topic, [queue], () => set('RedrivePolicy', RedrivePolicy));
       return `${queue} gets the messages that ${subscriber} rejects.`;
     },
   });
@@ -74,22 +75,44 @@ export function addDeadLetters(topic, { arn }, subscriber) {
 
 const conflictsMax = 10;
 
-// letSend adds a statement to the policy of a queue that lets a topic send, unless an Allow names the topic. It returns the ARN of the queue.
-async function letSend(topic, name, attempt = 1) {
-  const queue = await load(`queue?${new URLSearchParams({ account: topic.account, name })}`), { url, attributes } = queue;
-  const policy = attributes.Policy ? JSON.parse(attributes.Policy) : { Version: '2012-10-17', Statement: [] };
-  if (![policy.Statement].flat().some((s) => s?.Effect === 'Allow' && JSON.stringify(s).includes(JSON.stringify(topic.arn)))) {
-    policy.Statement = [policy.Statement, {
-      Effect: 'Allow', Principal: { Service: 'sns.amazonaws.com' }, Action: 'sqs:SendMessage', Resource: attributes.QueueArn, Condition: { ArnEquals: { 'aws:SourceArn': topic.arn } },
-    }].flat();
-    try {
-      await act('SetQueueAttributes', { QueueUrl: url, Attributes: { Policy: JSON.stringify(policy) } }, ifUnchanged(queue, 'Policy'));
-    } catch (error) {
-      if (!isConflict(error) || attempt === conflictsMax) throw error;
-      return letSend(topic, name, attempt + 1);
+const loadQueue = (topic, name) => load(`queue?${new URLSearchParams({ account: topic.account, name })}`);
+const arnOf = async (topic, name) => (await loadQueue(topic, name)).attributes.QueueArn;
+const setPolicy = (queue, Policy) => act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, ifUnchanged(queue, 'Policy'));
+
+// withGrants lets a topic send to some queues, and then calls request. If the server rejects a step, the policies are set back.
+async function withGrants(topic, names, request) {
+  const undos = [];
+  try {
+    for (const name of names) undos.unshift(await letSend(topic, name));
+    await request();
+  } catch (error) {
+    const isRejection = error.status === undefined || (error.status >= 400 && error.status < 500);
+    for (const undo of isRejection ? undos : []) {
+      await undo?.().catch((failure) => { error.message += ` A queue policy still lets the topic send: ${failure.message}`; });
     }
+    throw error;
   }
-  return attributes.QueueArn;
+  // Before the subscription was there, a concurrent "chasqui queue apply" may have removed the statements as leftovers.
+  for (const name of names) await letSend(topic, name);
+}
+
+// letSend adds a statement to the policy of a queue that lets a topic send, unless an Allow names the topic. It returns a function that
+// removes the statement again, or null.
+async function letSend(topic, name, attempt = 1) {
+  const queue = await loadQueue(topic, name), { Policy: before = '', QueueArn } = queue.attributes;
+  const policy = before ? JSON.parse(before) : { Version: '2012-10-17', Statement: [] };
+  if ([policy.Statement].flat().some((s) => s?.Effect === 'Allow' && JSON.stringify(s).includes(JSON.stringify(topic.arn)))) return null;
+  policy.Statement = [policy.Statement, {
+    Effect: 'Allow', Principal: { Service: 'sns.amazonaws.com' }, Action: 'sqs:SendMessage', Resource: QueueArn, Condition: { ArnEquals: { 'aws:SourceArn': topic.arn } },
+  }].flat();
+  try {
+    await setPolicy(queue, JSON.stringify(policy));
+  } catch (error) {
+    if (!isConflict(error) || attempt === conflictsMax) throw error;
+    return letSend(topic, name, attempt + 1);
+  }
+  const extended = await loadQueue(topic, name); // the undo must not overwrite a later change
+  return () => setPolicy(extended, before);
 }
 
 export function publish(topic, fifo) {
