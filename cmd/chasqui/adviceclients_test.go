@@ -180,7 +180,7 @@ func deadLettersExpire(d *drill) {
 
 	d.run("msg send q younger")
 	d.makeDeadLetters()
-	d.run("queue set dead MessageRetentionPeriod=60")
+	d.run("queue set dead MessageRetentionPeriod=60 --yes")
 	require.Contains(d, d.said("status"), "dead: 1 message expired unread")
 }
 

@@ -83,6 +83,14 @@ func (m *allRoles) replaceElasticMQ(selected *kong.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s and --queues: %w", path, err)
 	}
+	if len(all.Forwards) > 0 {
+		return all.Forwards[0]
+	}
+	for i := range all.Queues {
+		all.Queues[i].Retention = queuefile.ElasticMQRetention
+	}
+	host.Log.Warn("messages expire after 14 days, the longest retention of SQS, unless their queue has a shorter one. " +
+		"ElasticMQ keeps them forever")
 	if len(all.Queues)+len(all.Topics) > 0 {
 		m.Queues.file = all
 	}

@@ -196,6 +196,7 @@ func (e *elasticMQ) setting(q *Queue, key string, value any) error {
 	case "copyTo", "moveTo":
 		if value != nil && value != "" {
 			e.warn("%s: %s = %v has no effect, because SQS has no equivalent", q.Name, key, value)
+			e.file.Forwards = append(e.file.Forwards, Forward{e.content.Position(e.keys...), q.Name, key, fmt.Sprint(value)})
 		}
 		return nil
 	case "maximumMessageSize":
@@ -239,6 +240,16 @@ func (e *elasticMQ) setting(q *Queue, key string, value any) error {
 		seconds = limit.Max
 	}
 	return q.set(attribute, seconds)
+}
+
+// Forward is a setting by which ElasticMQ sends the messages of a queue to another one.
+type Forward struct{ Position, Queue, Key, Target string }
+
+// Error says why a server that replaces ElasticMQ cannot start with the setting.
+func (f Forward) Error() string {
+	return fmt.Sprintf("%s: %s: %s = %s is not supported, so %[4]s would never get these messages. Remove the setting, "+
+		"and send to %[4]s directly, or publish to a topic to which the queues subscribe",
+		f.Position, f.Queue, f.Key, f.Target)
 }
 
 // units are the units of time in HOCON, without the s of a plural. A number alone counts milliseconds.

@@ -253,6 +253,7 @@ func (r *serverReader) readStoredQueues() error {
 	}
 	stored.Settings = nil
 	stored.Queues = slices.DeleteFunc(stored.Queues, func(q Queue) bool { return r.declares(q.Name) })
+	stored.Forwards = slices.DeleteFunc(stored.Forwards, func(f Forward) bool { return r.declares(f.Queue) })
 	r.keys = []string{section}
 	r.warn("%s: chasqui creates the queues of %s at each start, and never updates that file", section, path)
 	r.file, err = Join([]*File{r.file, stored})
@@ -275,11 +276,11 @@ func (r *serverReader) readTemplate() error {
 	if fifo, _ := isTrue(settings["fifo"]); fifo {
 		r.ignore("only a name that ends in .fifo gets a FIFO queue", autoCreateSection, key, "fifo")
 	}
-	warnings := slices.Clone(r.file.Warnings)
+	warnings, forwards := slices.Clone(r.file.Warnings), slices.Clone(r.file.Forwards)
 	if r.server.FIFO, err = r.template(key+fifoEnd, settings); err != nil {
 		return err
 	}
-	r.file.Warnings = warnings // the second reading repeats them
+	r.file.Warnings, r.file.Forwards = warnings, forwards // the second reading repeats them
 	settings = maps.Clone(settings)
 	maps.DeleteFunc(settings, func(key string, _ any) bool { return keyIn1(key) == "contentBasedDeduplication" })
 	r.server.Standard, err = r.template(key, settings)

@@ -32,6 +32,8 @@ type Queue struct {
 	DeadLetter *DeadLetter
 	// Source is empty unless the queue is declared only as the dead-letter queue of this one.
 	Source string
+	// Retention applies if Attributes has no MessageRetentionPeriod.
+	Retention Retention
 }
 
 // File is what a file declares.
@@ -44,6 +46,8 @@ type File struct {
 	Warnings []string
 	// Settings are about the server. Whoever applies the file must honor them, or report [File.UnusedSettings].
 	Settings []Setting
+	// Forwards are the settings copyTo and moveTo of ElasticMQ. Warnings has them too.
+	Forwards []Forward
 }
 
 // Read reads the text of a file. path says in which form it is, unless the text does, and where included files are.
@@ -101,6 +105,7 @@ func Join(files []*File) (*File, error) {
 	for _, file := range files {
 		all.Warnings = append(all.Warnings, file.Warnings...)
 		all.Settings = append(all.Settings, file.Settings...)
+		all.Forwards = append(all.Forwards, file.Forwards...)
 		all.Topics = append(all.Topics, file.Topics...)
 		for _, q := range file.Queues {
 			if q.Source == "" { // another file may declare it

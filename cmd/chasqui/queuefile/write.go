@@ -117,8 +117,13 @@ func (q *Queue) TakePolicies() Queue {
 // Content returns declarations as names and values.
 func Content(queues []Queue, topics []Topic) map[string]any {
 	all := make(map[string]any, len(queues))
+	isDeadLetterQueue := deadLetterQueues(queues, topics)
 	for i := range queues {
 		q, declared := &queues[i], map[string]any{}
+		if isDeadLetterQueue[q.Name] && q.Source == "" { // Describe has left out the default, but a file would mean 14 days
+			row, _ := attributeNamed("MessageRetentionPeriod")
+			declared[row.written()] = row.write(row.usual(isFIFO(q.Name)))
+		}
 		for name, value := range q.Attributes {
 			row, _ := attributeNamed(name)
 			declared[row.written()] = row.write(value)

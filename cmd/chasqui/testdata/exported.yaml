@@ -1,12 +1,14 @@
 queues:
   a:
     dlq: {maxReceives: 3, name: b}
+    messageRetentionPeriod: 4d
     tags:
       cost.center: "0017"
       team: blue
     visibilityTimeout: 1m30s
   b:
     dlq: {maxReceives: 100, name: a}
+    messageRetentionPeriod: 4d
     redriveAllowPolicy:
       redrivePermission: byQueue
       sourceQueueArns:

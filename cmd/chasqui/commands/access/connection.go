@@ -194,6 +194,11 @@ func refused(err error) bool {
 	return errors.As(err, &network) && network.Op == "dial"
 }
 
+// IsRejection reports whether an error of Explain means that the service has responded, and rejects the request.
+func IsRejection(ctx context.Context, err error) bool {
+	return err != nil && ctx.Err() == nil && cli.ExitCode(err, 0) != cli.ExitUnavailable
+}
+
 // Attempts notes whether one of the attempts of a request may have had an effect. The error after the last one does not
 // say what became of those before.
 type Attempts struct {

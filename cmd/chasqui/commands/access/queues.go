@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/url"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend/protocol"
 )
 
@@ -198,6 +200,36 @@ func (c *Connection) ProvideDeadLetterQueue(ctx context.Context, name string) (*
 	}
 	return arn, nil
 }
+
+// WithDeadLetterQueue calls link with the ARN of a dead-letter queue, which it creates if there is none.
+//
+// A creation cannot be undone, because the name of a deleted queue is blocked for a minute. So link is first called
+// with the ARN that the queue would have. chasqui reports the missing queue only if it has no other objection.
+func (c *Connection) WithDeadLetterQueue(ctx context.Context, name string, link func(arn string) error) error {
+	arn, err := c.QueueARN(ctx, name)
+	if err == nil {
+		return link(*arn)
+	}
+	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(name, "://") {
+		return err
+	}
+	if err := queuefile.CheckName(name); err != nil {
+		return fmt.Errorf("the dead-letter queue: %w", err)
+	}
+	if account := c.CallerAccount(ctx); account != "" {
+		err := link("arn:aws:sqs:" + c.Options().Region + ":" + account + ":" + name)
+		if err != nil && cli.ExitCode(err, 0) != cli.ExitNotFound && !strings.Contains(err.Error(), missingTarget) {
+			return err
+		}
+	}
+	if arn, err = c.ProvideDeadLetterQueue(ctx, name); err != nil {
+		return err
+	}
+	return link(*arn)
+}
+
+// missingTarget is in the rejection of a RedrivePolicy whose queue does not exist. SQS has no error code for that.
+const missingTarget = "Dead letter target does not exist"
 
 // Create creates a queue, a FIFO queue if the name ends so, and returns its URL.
 func (c *Connection) Create(ctx context.Context, name string, attributes, tags map[string]string,

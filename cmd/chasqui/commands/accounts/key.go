@@ -131,11 +131,6 @@ func (c *keyCreateCommand) Run(g *cli.Global) error {
 		return errNoTerminal
 	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		if c.Root {
-			if err := provideAccount(ctx, admin, c.Account); err != nil {
-				return err
-			}
-		}
 		key, err := c.create(ctx, g, admin, "")
 		if err != nil {
 			return err
@@ -186,6 +181,11 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 		case old == "" && c.Root && isRestoredKey(content):
 		case old == "" || !own:
 			return nil, fmt.Errorf("%s exists already: choose another name with --file", c.File)
+		}
+	}
+	if c.Root && old == "" { // only now, so that a rejected file leaves no account behind
+		if err := provideAccount(ctx, admin, c.Account); err != nil {
+			return nil, err
 		}
 	}
 	key := &access.Key{ID: newID(admin.Host.Random, keyIDPrefix), Secret: randomText(admin.Host.Random, secretRandomBytes),

@@ -19,6 +19,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 )
 
@@ -47,6 +48,8 @@ const (
 	scheduleAttribute  = "ChasquiSchedule"
 	schedulesAttribute = "ChasquiSchedules"
 	delayAttribute     = "ChasquiMaximumDelay"
+	sizeAttribute      = "MaximumMessageSize"
+	scheduleType       = "String"
 	// usualDelaySeconds is the ChasquiMaximumDelay that a queue gets with its first schedule: a year.
 	usualDelaySeconds = 365 * 24 * 60 * 60
 	// cronBytesMax is the length of the longest cron expression that frontends accept.
@@ -82,22 +85,33 @@ Examples:
 // scheduleName matches the names that frontends accept.
 var scheduleName = regexp.MustCompile(`^[\w-]{1,80}$`)
 
-// check returns an error if the service would reject the schedule on a queue with this delivery guarantee. It runs
+// check returns an error if the service would reject the schedule on a queue with these attributes. It runs
 // before Run sets delayAttribute, so that a mistake on the command line leaves the queue unchanged.
-func (c *scheduleCreateCommand) check(delivery string) error {
+func (c *scheduleCreateCommand) check(attributes map[string]string) error {
 	expression, zone := strings.TrimSpace(c.Cron), strings.TrimSpace(c.Zone)
+	size := len(c.Body) + len(scheduleAttribute) + len(scheduleType) + len(c.rule())
+	sizeMax, err := strconv.Atoi(attributes[sizeAttribute])
 	switch {
 	case !scheduleName.MatchString(strings.TrimSpace(c.Name)):
 		return errors.New("the name must have 1 to 80 letters, digits, hyphens and underscores")
 	case c.Body == "":
 		return errors.New("the body must not be empty")
+	case err == nil && size > sizeMax:
+		return fmt.Errorf("the body and the schedule have %d bytes, but the queue's %s is %d", size, sizeAttribute, sizeMax)
+	case !protocol.ValidText([]byte(c.Body)):
+		return errors.New("the body contains characters that SQS does not allow")
 	case len(expression) > cronBytesMax:
 		return fmt.Errorf("--cron must not be longer than %d bytes", cronBytesMax)
-	case delivery == deliverExactlyOnce:
+	case attributes[deliveryAttribute] == deliverExactlyOnce:
 		return errors.New("FIFO queues and other exactly-once queues cannot have schedules")
 	}
-	_, err := timetable.Next(expression, zone, time.Unix(0, 0)) // only the error matters, so any start time will do
+	_, err = timetable.Next(expression, zone, time.Unix(0, 0)) // only the error matters, so any start time will do
 	return err
+}
+
+// rule returns the value of scheduleAttribute.
+func (c *scheduleCreateCommand) rule() string {
+	return fmt.Sprintf("%s; %s; %s", c.Name, c.Cron, c.Zone)
 }
 
 // Run creates a schedule.
@@ -109,32 +123,53 @@ func (c *scheduleCreateCommand) Run(g *cli.Global, s *ScheduleCommand) error {
 	if err != nil {
 		return err
 	}
-	attributes, err := connection.Attributes(ctx, url, delayAttribute, deliveryAttribute)
+	attributes, err := connection.Attributes(ctx, url, delayAttribute, deliveryAttribute, sizeAttribute)
 	if err != nil {
 		return err
 	}
-	if err := c.check(attributes[deliveryAttribute]); err != nil {
+	if err := c.check(attributes); err != nil {
 		return fmt.Errorf("create schedule %s: %w", c.Name, err)
 	}
+	permitted := map[string]string{delayAttribute: strconv.Itoa(usualDelaySeconds)}
+	hasPermitted := false
 	if attributes[delayAttribute] == "0" {
-		permitted := map[string]string{delayAttribute: strconv.Itoa(usualDelaySeconds)}
 		err := connection.Change(ctx, *url, permitted, access.AsRead(attributes, delayAttribute))
 		if err != nil && !errors.Is(err, access.ErrChanged) { // then the queue has got a limit meanwhile
 			return err
 		}
+		hasPermitted = err == nil
 	}
-	rule := fmt.Sprintf("%s; %s; %s", c.Name, c.Cron, c.Zone)
+	var attempts access.Attempts
 	sent, err := connection.SendMessage(ctx, &sqs.SendMessageInput{
 		QueueUrl: url, MessageBody: &c.Body,
 		MessageAttributes: map[string]types.MessageAttributeValue{
-			scheduleAttribute: {DataType: aws.String("String"), StringValue: &rule},
+			scheduleAttribute: {DataType: aws.String(scheduleType), StringValue: new(c.rule())},
 		},
-	})
+	}, attempts.Watch)
 	if err != nil {
-		return connection.Explain("create schedule "+c.Name, err)
+		explained := connection.Explain("create schedule "+c.Name, err)
+		if hasPermitted && !attempts.MayHaveWorked(err) {
+			return errors.Join(explained, forbidLongDelays(ctx, connection, url, permitted))
+		}
+		return explained
 	}
 	line := map[string]string{"name": c.Name, "message_id": *sent.MessageId}
 	return cli.Show(g.Stdout, s.Output, line, nil, [][]string{{"created " + c.Name}})
+}
+
+// forbidLongDelays sets delayAttribute back after a schedule was rejected, for example for lack of permission or space.
+// It keeps the attribute if another client has changed it or created a schedule meanwhile.
+func forbidLongDelays(ctx context.Context, c *access.Connection, url *string, permitted access.Unchanged) error {
+	// Only a caller who may receive can list the schedules.
+	shown, err := c.Attributes(ctx, url, schedulesAttribute)
+	if err == nil && len(shown[schedulesAttribute]) > len("[]") {
+		return nil
+	}
+	err = c.Change(ctx, *url, map[string]string{delayAttribute: "0"}, permitted)
+	if err != nil && !errors.Is(err, access.ErrChanged) {
+		return fmt.Errorf("%s was set to one year, and could not be set back: %w", delayAttribute, err)
+	}
+	return nil
 }
 
 // scheduleFlags say which queue's schedules are meant. --data can name the service too. The other flags of a cluster

@@ -19,6 +19,7 @@ const (
 	stateChange  = "to change"
 	stateCreated = "created"
 	stateChanged = "changed"
+	stateKept    = "kept"    // with a longer retention than the declared one
 	stateRefused = "refused" // by the service
 	stateUnknown = "unknown" // because no answer came
 	stateUntried = "untried" // because no answer came about another queue
@@ -41,6 +42,8 @@ type appliedQueue struct {
 	warnings []string        // about effects that the file does not name
 	guarded  bool            // it is new, and createWithPolicy creates it
 	url      *string         // nil while there is no such queue
+	// hasImplicitRetention says that it is a new dead-letter queue without a declared retention.
+	hasImplicitRetention bool
 	// fetches has the attributes with which the queue begins to fetch messages. Dead letters find out where they can move
 	// back to when they come, so all queues know their dead-letter queues first.
 	fetches map[string]string
@@ -109,8 +112,8 @@ func summary(what string, counts map[string]int, all int) string {
 		return fmt.Sprintf("%s: nothing to change, %d as declared", what, all)
 	}
 	var parts []string
-	for _, state := range []string{stateCreate, stateChange, stateCreated, stateChanged, stateRefused, stateUnknown,
-		stateUntried, stateSame} {
+	for _, state := range []string{stateCreate, stateChange, stateCreated, stateChanged, stateKept, stateRefused,
+		stateUnknown, stateUntried, stateSame} {
 		if n := counts[state]; n > 0 {
 			parts = append(parts, fmt.Sprint(n, " ", state))
 		}

@@ -21,6 +21,7 @@ type applyCommand struct {
 	Path   []string `arg:"" optional:"" name:"file" help:"Files that declare queues, or - for standard input." type:"path"`
 	File   []string `help:"File that declares queues, as an alternative to the argument. Can be repeated." short:"f" type:"path" sep:"none" placeholder:"FILE"`
 	DryRun bool     `help:"Show what would change, without changing anything."`
+	Yes    bool     `help:"Do not ask for confirmation if a shorter retention may delete messages."`
 }
 
 // Help is shown by chasqui queue apply --help.
@@ -48,7 +49,11 @@ file:
 Attributes use their names from the SQS API, optionally with a lowercase first letter. These short names also work:
 delay, receiveMessageWait, delivery, deletionProtection, partitions, pushUrl, pushFormat, pushBatchSize,
 pushConcurrency and pushTimeout, and for log queues retention, retentionPeriod, retentionBytes, log and start.
-"dlq: none" detaches the dead-letter queue.
+"dlq: none" detaches the dead-letter queue. A new dead-letter queue keeps messages for 14 days, unless the file sets its
+retention.
+
+If a shorter retention may delete messages now or within an hour, the command asks for confirmation on a terminal.
+Otherwise it requires --yes.
 
 The command also reads the configuration files of ElasticMQ, GoAWS and local-sns, and warns about settings that SQS and
 SNS do not have.
@@ -83,9 +88,21 @@ func (c *applyCommand) Run(g *cli.Global, q *Command) error {
 	if err := Warn(g, file, assumed); err != nil {
 		return err
 	}
+	ctx := context.Background() // Ctrl-C ends the process here, also at a question: nothing has been changed
+	if c.DryRun {
+		return apply(ctx, &q.Service, g, file, true)
+	}
+	policy := askAboutLoss
+	if c.Yes {
+		policy = acceptLoss
+	}
+	p, err := prepare(ctx, &q.Service, g, file, policy)
+	if err != nil {
+		return err
+	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	return apply(ctx, &q.Service, g, file, c.DryRun)
+	return p.apply(ctx, g, q.Output, false)
 }
 
 // Read reads files that declare queues.
@@ -169,14 +186,42 @@ func (e redactedError) Unwrap() error { return e.cause }
 // applyTimeout bounds each request that applies declared queues.
 const applyTimeout = 10 * time.Second
 
-// apply lets a service have declared queues, and shows what it did.
+// apply lets a service have declared queues without asking anybody, and shows what it did.
 func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefile.File, dryRun bool) error {
-	c := s.Connect(0)
-	file = &queuefile.File{Queues: file.Queues, Topics: queuefile.JoinTopics(file.Topics)}
-	queues, err := compareWithGrants(ctx, c, file.Queues, file.Topics)
+	policy := avoidLoss
+	if dryRun {
+		policy = warnOfLoss
+	}
+	p, err := prepare(ctx, s, g, file, policy)
 	if err != nil {
 		return err
 	}
+	return p.apply(ctx, g, s.Output, dryRun)
+}
+
+// plan is how a service differs from a file.
+type plan struct {
+	connection *access.Connection
+	file       *queuefile.File
+	queues     []appliedQueue
+}
+
+// prepare compares a service with a file, and changes nothing.
+func prepare(ctx context.Context, s *access.Service, g *cli.Global, file *queuefile.File,
+	policy lossPolicy) (*plan, error) {
+	c := s.Connect(0)
+	file = &queuefile.File{Queues: slices.Clone(file.Queues), Topics: queuefile.JoinTopics(file.Topics)}
+	file.MarkDeadLetterQueues()
+	queues, err := compareWithGrants(ctx, c, file.Queues, file.Topics)
+	if err != nil {
+		return nil, err
+	}
+	return &plan{c, file, queues}, guardRetention(ctx, g, s, c, queues, policy)
+}
+
+// apply lets the service have the declared queues, and shows what it did.
+func (p *plan) apply(ctx context.Context, g *cli.Global, output string, dryRun bool) (err error) {
+	c, file, queues := p.connection, p.file, p.queues
 	printWarnings(g, queues)
 	if !dryRun {
 		carryOut(ctx, c, queues)
@@ -201,7 +246,7 @@ func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefil
 	if slices.ContainsFunc(result.Topics, func(t appliedQueue) bool { return t.State == stateChanged }) {
 		err = dropGrants(ctx, c, file, queues)
 	}
-	return cmp.Or(result.show(ctx, g, s.Output, "correct the file"), err, noticePolicies(g, file, &result))
+	return cmp.Or(result.show(ctx, g, output, "correct the file"), err, noticePolicies(g, file, &result))
 }
 
 func printWarnings(g *cli.Global, about []appliedQueue) {

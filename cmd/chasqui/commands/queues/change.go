@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,9 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 		q.State = stateCreate
 		q.Changes, q.left = declared.Differences(nil, nil)
 		q.policies = q.left.TakePolicies()
-		if declared.Source != "" {
+		holdsDeadLetters := declared.Source != "" || declared.Retention == queuefile.DeadLetterRetention
+		q.hasImplicitRetention = holdsDeadLetters && declared.Attributes[access.RetentionAttribute] == ""
+		if q.hasImplicitRetention {
 			q.left.Attributes[access.RetentionAttribute] = access.DeadLetterRetention
 		}
 		return q, nil
@@ -60,6 +63,11 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 	}
 	q.State, q.arn, q.read = stateSame, attributes["QueueArn"], attributes
 	there := declared.InAccount(access.AccountInARN(q.arn))
+	hasUsualRetention := attributes[access.RetentionAttribute] == usualRetention
+	if declared.Retention == queuefile.ElasticMQRetention && hasUsualRetention {
+		there.Attributes[access.RetentionAttribute] = cmp.Or(there.Attributes[access.RetentionAttribute],
+			access.DeadLetterRetention)
+	}
 	if q.Changes, q.left = there.Differences(attributes, tags); len(q.Changes) > 0 {
 		q.State = stateChange
 	}
@@ -94,6 +102,9 @@ const (
 	// consumersAttribute tells who receives from a queue, and how far its move is.
 	consumersAttribute = ourPrefix + "Consumers"
 )
+
+// usualRetention is the default retention of SQS in seconds: four days.
+const usualRetention = "345600"
 
 // changesAtOnce is how many queues are created or changed at a time. A frontend of chasqui takes 32 changes in all.
 const changesAtOnce = 8
@@ -162,7 +173,7 @@ func (q *appliedQueue) fail(state string, why error) {
 // createDeclared creates a queue with its attributes and tags.
 func createDeclared(ctx context.Context, c *access.Connection, q *appliedQueue) error {
 	var options []func(*sqs.Options)
-	if q.source != "" { // the file only names this dead-letter queue
+	if q.hasImplicitRetention {
 		options = append(options, access.ImplicitRetention)
 	}
 	url, err := c.Create(ctx, q.Name, q.left.Attributes, q.left.Tags, options...)

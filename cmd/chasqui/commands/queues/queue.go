@@ -5,7 +5,6 @@ package queues
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -177,11 +176,15 @@ func (c *createCommand) Run(g *cli.Global, q *Command) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
 	connection := q.Connect(0)
-	attributes, err := c.attributes(ctx, connection, c.Name)
+	attributes, err := c.attributes()
 	if err != nil {
 		return err
 	}
-	url, err := connection.Create(ctx, c.Name, attributes, c.Tag)
+	var url string
+	err = c.submit(ctx, connection, c.Name, attributes, func() (err error) {
+		url, err = connection.Create(ctx, c.Name, attributes, c.Tag)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -298,79 +301,6 @@ func readable(w io.Writer, name, value string) string {
 	return value
 }
 
-type setCommand struct {
-	Name          string `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	queueSettings `embed:""`
-	Untag         []string `help:"Keys of tags to remove." placeholder:"KEY"`
-}
-
-// Help is shown by chasqui queue set --help.
-func (*setCommand) Help() string {
-	return `Other settings are not changed.
-
-Examples:
-
-    chasqui queue set orders VisibilityTimeout=2m
-    chasqui queue set orders --dlq orders-dead --max-receives 3
-    chasqui queue set orders -a RedrivePolicy=                    # no dead-letter queue any more
-    chasqui queue set orders --tag team=red --untag stage`
-}
-
-// Run changes a queue.
-func (c *setCommand) Run(g *cli.Global, q *Command) error {
-	if len(c.Setting)+len(c.Attribute)+len(c.Tag)+len(c.Untag)+len(c.DLQ)+c.MaxReceives == 0 {
-		return cli.Misused("nothing to change: specify NAME=VALUE, --dlq QUEUE, --tag KEY=VALUE or --untag KEY")
-	}
-	ctx, release := cli.UntilSignal()
-	defer release()
-	connection := q.Connect(0)
-	url, err := connection.QueueMeant(ctx, c.Name)
-	if err != nil {
-		return err
-	}
-	var attributes map[string]string
-	err = access.RetryConflicts(func() (err error) {
-		attributes, err = c.change(ctx, connection, *url)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if attributes[access.RedrivePolicyAttribute]+attributes[access.RetentionAttribute] != "" {
-		warnOfShortRetention(ctx, g, connection, *url)
-	}
-	if attributes[access.RetentionAttribute] != "" {
-		warnSources(ctx, g, connection, *url)
-	}
-	if err := c.retag(ctx, connection, url); err != nil {
-		return connection.Explain("change queue "+c.Name, err)
-	}
-	line := queueLine{Name: access.QueueName(*url), URL: *url}
-	fmt.Fprint(g.Stderr, policyWarning("queue "+c.Name, attributes[policyAttribute], policy.OfQueue))
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"changed " + line.Name}})
-}
-
-// retag adds tags before it removes others, because a policy may depend on one or the other. Only a queue without room
-// for both loses its tags first.
-func (c *setCommand) retag(ctx context.Context, connection *access.Connection, url *string) error {
-	tag := func() (err error) {
-		if len(c.Tag) > 0 {
-			_, err = connection.TagQueue(ctx, &sqs.TagQueueInput{QueueUrl: url, Tags: c.Tag})
-		}
-		return err
-	}
-	gone := slices.DeleteFunc(c.Untag, func(key string) bool { _, stays := c.Tag[key]; return stays })
-	err := tag()
-	full := err != nil && strings.Contains(err.Error(), "Too many tags") // SQS has no error code for it
-	if len(gone) == 0 || err != nil && !full {
-		return err
-	}
-	if _, err = connection.UntagQueue(ctx, &sqs.UntagQueueInput{QueueUrl: url, TagKeys: gone}); err != nil || !full {
-		return err
-	}
-	return tag()
-}
-
 type purgeCommand struct {
 	Name string `arg:"" help:"Name or URL of the queue." complete:"queue"`
 	Yes  bool   `help:"Do not ask for confirmation."`
@@ -417,14 +347,7 @@ func (c *purgeCommand) Run(g *cli.Global, q *Command) error {
 		effect := fmt.Sprintf("this would delete about %s visible, %s in flight and %s delayed messages of %s%s",
 			attributes["ApproximateNumberOfMessages"], attributes["ApproximateNumberOfMessagesNotVisible"],
 			attributes["ApproximateNumberOfMessagesDelayed"], line.Name, lasting)
-		if !g.CanAsk() || q.Output == "json" { // a script may have a terminal too
-			return cli.Misused("%s; add --yes to confirm", effect)
-		}
-		yes, err := g.Ask(effect + ". Delete them? [y/N] ")
-		if err == nil && !yes {
-			err = errors.New("nothing was deleted")
-		}
-		if err != nil {
+		if err := confirmDeletion(g, q.Output, effect); err != nil {
 			return err
 		}
 	}

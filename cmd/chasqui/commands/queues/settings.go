@@ -29,8 +29,8 @@ type queueSettings struct {
 	MaxReceives int               `help:"How many times a message may be received before it moves to the dead-letter queue. Default: unchanged, or 5." placeholder:"N"`
 }
 
-// attributes returns the attributes of a queue as the service takes them.
-func (s *queueSettings) attributes(ctx context.Context, c *access.Connection, queue string) (map[string]string, error) {
+// attributes returns the attributes as the service takes them, except for that of --dlq.
+func (s *queueSettings) attributes() (map[string]string, error) {
 	attributes, given := map[string]string{}, maps.Clone(s.Attribute)
 	if given == nil {
 		given = map[string]string{}
@@ -53,26 +53,30 @@ func (s *queueSettings) attributes(ctx context.Context, c *access.Connection, qu
 		}
 		attributes[name] = plain
 	}
+	return attributes, nil
+}
+
+// submit calls request, which creates or changes a queue, after it has added the policy of --dlq to attributes.
+func (s *queueSettings) submit(ctx context.Context, c *access.Connection, queue string, attributes map[string]string,
+	request func() error) error {
 	_, linked := attributes[access.RedrivePolicyAttribute]
 	switch {
 	case s.DLQ == "" && s.MaxReceives != 0:
-		return nil, cli.Misused("--max-receives requires --dlq QUEUE")
+		return cli.Misused("--max-receives requires --dlq QUEUE")
 	case s.DLQ == "":
-		return attributes, nil
+		return request()
 	case linked:
-		return nil, cli.Misused("specify either --dlq or -a %s", access.RedrivePolicyAttribute)
+		return cli.Misused("specify either --dlq or -a %s", access.RedrivePolicyAttribute)
 	case strings.HasSuffix(queue, ".fifo") != strings.HasSuffix(s.DLQ, ".fifo"):
-		return nil, cli.Misused(
+		return cli.Misused(
 			"--dlq %s: a FIFO queue needs a FIFO dead-letter queue, and a standard queue a standard one", s.DLQ,
 		)
 	}
-	arn, err := c.ProvideDeadLetterQueue(ctx, s.DLQ)
-	if err != nil {
-		return nil, err
-	}
 	policy := queuefile.DeadLetter{MaxReceives: cmp.Or(s.MaxReceives, queuefile.DefaultMaxReceives)}
-	attributes[access.RedrivePolicyAttribute] = policy.RedrivePolicy(*arn)
-	return attributes, nil
+	return c.WithDeadLetterQueue(ctx, s.DLQ, func(arn string) error {
+		attributes[access.RedrivePolicyAttribute] = policy.RedrivePolicy(arn)
+		return request()
+	})
 }
 
 // change sets the attributes of an existing queue, and returns them. --dlq and --max-receives are two halves of one
@@ -95,11 +99,16 @@ func (s queueSettings) change(ctx context.Context, c *access.Connection, url str
 			s.DLQ, s.MaxReceives = cmp.Or(s.DLQ, before.Name), cmp.Or(s.MaxReceives, before.MaxReceives)
 		}
 	}
-	attributes, err := s.attributes(ctx, c, url)
-	if err != nil || len(attributes) == 0 {
+	attributes, err := s.attributes()
+	if err != nil {
 		return nil, err
 	}
-	return attributes, c.Change(ctx, url, attributes, unchanged)
+	return attributes, s.submit(ctx, c, url, attributes, func() error {
+		if len(attributes) == 0 {
+			return nil
+		}
+		return c.Change(ctx, url, attributes, unchanged)
+	})
 }
 
 // withoutUnit returns the value of an attribute in seconds or bytes if it is a duration or a size, otherwise as it is.

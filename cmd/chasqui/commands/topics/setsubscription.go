@@ -57,21 +57,23 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err := connection.CheckARNs(ctx, c.DeadLetter); err != nil {
 		return err
 	}
-	deadLetter, err := provideDeadLetters(ctx, connection, topic, c.DeadLetter)
+	queues := &preparation{Connection: connection, topic: topic}
+	deadLetter, err := queues.findDeadLetters(ctx, c.DeadLetter)
 	if err != nil {
 		return err
 	}
-	err = access.RetryConflicts(func() error {
-		present, err := subscription(ctx, connection, one.ARN)
-		if err != nil {
-			return err
-		}
-		one = c.applyTo(*present, filter, deadLetter)
-		return changeSubscription(ctx, connection, present, one)
+	queues.dryRun = func() error { return tryChange(ctx, connection, c.applyTo(*one, filter, deadLetter)) }
+	const keepsSubscriber = ""
+	err = queues.run(ctx, keepsSubscriber, &deadLetter, func() error {
+		return access.RetryConflicts(func() error {
+			present, err := subscription(ctx, connection, one.ARN)
+			if err != nil {
+				return err
+			}
+			one = c.applyTo(*present, filter, deadLetter)
+			return changeSubscription(ctx, connection, present, one)
+		})
 	})
-	if err == nil {
-		err = confirmGrants(ctx, connection, topic, deadLetter)
-	}
 	if err != nil {
 		return err
 	}

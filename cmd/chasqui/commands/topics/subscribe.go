@@ -126,124 +126,55 @@ func SubscribeAs(
 		}
 		subscriber = present.Subscriber
 	}
-	if one.Protocol, one.Subscriber, err = ResolveSubscriber(ctx, c, topic, subscriber); err != nil {
+	if one.Protocol, one.Subscriber, err = findSubscriber(ctx, c, subscriber); err != nil {
 		return nil, err
 	}
-	if one.DeadLetter, err = provideDeadLetters(ctx, c, topic, wanted.DeadLetter); err != nil {
-		return nil, err
-	}
+	queues := &preparation{Connection: c, topic: topic}
+	queues.dryRun = func() error { return trySubscribe(ctx, c, topic, one) }
 	if present != nil { // Subscribe would not find it by a URL whose password is hidden
 		one.ARN = present.ARN
-	} else if one.ARN, err = subscribe(ctx, c, topic, one); err != nil {
+		queues.dryRun = func() error { return tryChange(ctx, c, one) }
+	}
+	if one.DeadLetter, err = queues.findDeadLetters(ctx, wanted.DeadLetter); err != nil {
 		return nil, err
 	}
-	err = access.RetryConflicts(func() error {
-		present, err := subscription(ctx, c, one.ARN)
-		if err != nil {
-			return err
-		}
-		one.Pending, one.removed = present.Pending, present.Loses(wanted)
-		return changeSubscription(ctx, c, present, one)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return one, confirmGrants(ctx, c, topic, one.Subscriber, one.DeadLetter)
-}
-
-// provideDeadLetters returns the ARN of a dead-letter queue that exists and lets a topic send, or "" without a name.
-func provideDeadLetters(ctx context.Context, c *access.Connection, topic, name string) (string, error) {
-	if name == "" {
-		return "", nil
-	}
-	if strings.HasPrefix(name, "arn:") {
-		_, arn, err := ResolveSubscriber(ctx, c, topic, name)
-		return arn, err
-	}
-	arn, err := c.ProvideDeadLetterQueue(ctx, name)
-	if err != nil {
-		return "", err
-	}
-	return *arn, letTopicSend(ctx, c, topic, *arn)
-}
-
-// confirmGrants lets a topic send to the queues among some endpoints, once a subscription names them. Until then a
-// concurrent "queue apply" takes the topic's statement for a leftover, and removes it.
-func confirmGrants(ctx context.Context, c *access.Connection, topic string, endpoints ...string) error {
-	for _, endpoint := range endpoints {
-		if strings.HasPrefix(endpoint, "arn:") {
-			if _, _, err := ResolveSubscriber(ctx, c, topic, endpoint); err != nil {
+	return one, queues.run(ctx, one.Subscriber, &one.DeadLetter, func() (err error) {
+		if one.ARN == "" {
+			if one.ARN, err = subscribe(ctx, c, topic, one); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
+		return access.RetryConflicts(func() error {
+			present, err := subscription(ctx, c, one.ARN)
+			if err != nil {
+				return err
+			}
+			one.Pending, one.removed = present.Pending, present.Loses(wanted)
+			return changeSubscription(ctx, c, present, one)
+		})
+	})
 }
 
-// ResolveSubscriber returns the protocol and the endpoint of a subscriber, and lets the topic send if it is a queue.
-func ResolveSubscriber(ctx context.Context, c *access.Connection, topic,
-	name string) (protocol, endpoint string, err error) {
+// findSubscriber returns the protocol and the endpoint of a subscriber.
+func findSubscriber(ctx context.Context, c *access.Connection, name string) (protocol, endpoint string, err error) {
 	if scheme, _, ok := strings.Cut(name, "://"); ok {
 		return strings.ToLower(scheme), name, nil
 	}
-	if !strings.HasPrefix(name, "arn:") {
-		url, err := c.QueueMeant(ctx, name)
-		if err != nil {
-			return "", "", err
-		}
-		arn, err := c.QueueARN(ctx, *url)
-		if err != nil {
-			return "", "", err
-		}
-		name = *arn
+	if strings.HasPrefix(name, "arn:") {
+		return QueueProtocol, name, nil
 	}
-	if access.AccountInARN(name) == access.AccountInARN(topic) { // else its owner must do it
-		err = letTopicSend(ctx, c, topic, name)
+	url, err := c.QueueMeant(ctx, name)
+	if err != nil {
+		return "", "", err
 	}
-	return QueueProtocol, name, err
+	arn, err := c.QueueARN(ctx, *url)
+	if err != nil {
+		return "", "", err
+	}
+	return QueueProtocol, *arn, nil
 }
 
 const QueueProtocol = "sqs"
-
-// letTopicSend gives a queue a policy by which a topic can send, unless it has one.
-func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string) error {
-	url, err := c.QueueURL(ctx, access.QueueName(queue))
-	if err != nil {
-		return err
-	}
-	return access.RetryConflicts(func() error { return extendPolicy(ctx, c, topic, queue, url) })
-}
-
-// extendPolicy is one attempt of letTopicSend.
-func extendPolicy(ctx context.Context, c *access.Connection, topic, queue string, url *string) error {
-	attributes, err := c.Attributes(ctx, url, types.QueueAttributeNamePolicy)
-	if err != nil {
-		return err
-	}
-	present := attributes[policyAttribute]
-	tags, err := TagsFor(ctx, c, url, present)
-	if err != nil {
-		return err
-	}
-	if topicMaySend(present, topic, queue, tags) {
-		return nil
-	}
-	extended, err := withTopic(present, topic, queue)
-	if err != nil {
-		return fmt.Errorf("the policy of %s cannot be read: %w", access.QueueName(queue), err)
-	}
-	if !topicMaySend(extended, topic, queue, tags) {
-		return fmt.Errorf("a Deny in the policy of %s keeps the topic from sending: change it with chasqui queue set %s "+
-			"-a Policy=JSON", access.QueueName(queue), access.QueueName(queue))
-	}
-	_, err = c.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{
-		QueueUrl: url, Attributes: map[string]string{policyAttribute: extended},
-	}, access.Unchanged{policyAttribute: present}.InSQS)
-	if err != nil {
-		return c.Explain("let the topic send to "+access.QueueName(queue), err)
-	}
-	return nil
-}
 
 const policyAttribute = string(types.QueueAttributeNamePolicy)
 
