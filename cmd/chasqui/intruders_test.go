@@ -141,7 +141,7 @@ func TestSecretsInURLsReachNoLog(t *testing.T) {
 		d.write("queues.yaml", `{queues: {pushed: {tags: {"chasqui:PushUrl": "http://127.0.0.9:81/TOKEN"}}}, `+
 			`topics: {news: {subscriptions: ["https://ann:PASSWORD@127.0.0.9:82/?a=TOKEN"]}}}`)
 		d.dev("--queues queues.yaml --log-level debug --access-log all")
-		d.run("topic subscribe news https://bob:PASSWORD@127.0.0.9:83/TOKEN")
+		require.Contains(d, d.run("topic subscribe news https://bob:PASSWORD@127.0.0.9:83/TOKEN"), "bob:****@")
 		d.run("msg send pushed hello")
 		time.Sleep(3 * time.Minute)
 		d.run("backup saved")

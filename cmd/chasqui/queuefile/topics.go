@@ -191,13 +191,14 @@ func DescribeSubscription(attributes map[string]string, account string) Subscrip
 var password = regexp.MustCompile(`^((?i)https://[^/?#@:]*:)[^/?#@]*@`)
 
 // HasPassword reports whether the subscriber is a URL with a password. An exported URL has asterisks instead.
-func (s *Subscription) HasPassword() bool { return withoutPassword(s.Subscriber) != s.Subscriber }
+func (s *Subscription) HasPassword() bool { return WithoutPassword(s.Subscriber) != s.Subscriber }
 
-func withoutPassword(url string) string { return password.ReplaceAllString(url, "$1****@") }
+// WithoutPassword returns a URL with asterisks in place of its password, as SNS shows it.
+func WithoutPassword(url string) string { return password.ReplaceAllString(url, "$1****@") }
 
 // Shown returns the declaration as DescribeSubscription gives it back for a topic of an account.
 func (s Subscription) Shown(account string) Subscription {
-	s.Subscriber = withoutPassword(ownName(s.Subscriber, account))
+	s.Subscriber = WithoutPassword(ownName(s.Subscriber, account))
 	s.DeadLetter = s.DeadLetter[strings.LastIndexAny(s.DeadLetter, ":/")+1:]
 	if same(s.Filter, "{}") {
 		s.Filter = ""

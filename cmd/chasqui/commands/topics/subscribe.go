@@ -86,6 +86,7 @@ func (c *subscribeCommand) Run(g *cli.Global, t *Command) error {
 		fmt.Fprintf(g.Stderr, "warning: %s. To change individual settings, use chasqui topic set-subscription\n",
 			cli.Plain(warning))
 	}
+	one.Subscriber = queuefile.WithoutPassword(one.Subscriber) // the output may become the log of a deployment
 	text := "subscribed " + one.name()
 	if one.Pending {
 		text += ", pending confirmation through the link that it receives"
@@ -262,7 +263,7 @@ func (one *Subscription) name() string {
 	if one.Protocol == QueueProtocol {
 		return access.QueueName(one.Subscriber)
 	}
-	return one.Subscriber
+	return queuefile.WithoutPassword(one.Subscriber)
 }
 
 func (one *Subscription) row() []string {
