@@ -71,6 +71,7 @@
 // The actions:
 //
 //	send.go        SendMessage and SendMessageBatch
+//	sequence.go    the sequence numbers of a restored FIFO queue
 //	validate.go    the rules for messages and batches
 //	receive.go     ReceiveMessage
 //	receipt.go     receipt handles
