@@ -86,11 +86,11 @@ func TestDataNamesTheCluster(t *testing.T) {
 		return
 	}
 	meant, current := devOf(t, "--slots=1", "--auth=on"), devOf(t, "--slots=1")
-	for _, dev := range []*daemon.DevCommand{meant, current} {
-		system := start(t, dev.Listen, dev.RunUntil)
-		defer system.stop()
-		require.Contains(t, runCommand(t, "queue create orders"), dev.Listen)
+	for _, dev := range []*daemon.DevCommand{current, meant} {
+		defer start(t, dev.Listen, dev.RunUntil).stop()
 	}
+	require.Contains(t, runCommand(t, "queue create orders"), current.Listen)
+	require.Contains(t, runCommand(t, "queue create orders -c local-2"), meant.Listen)
 	there := " --data=" + meant.Data
 	require.Equal(t, "deleted orders\n", runCommand(t, "queue delete orders"+there))
 	require.Equal(t, "QUEUE\norders\n", runCommand(t, "queue ls"))

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,13 +16,14 @@ import (
 	"chasqui/node/identity"
 )
 
-// LocalContext is the name of the context that "chasqui dev" and "chasqui up" write, and of the current context until
+// LocalContext is the name of the context that the first server on a machine writes, and of the current context until
 // the user chooses another.
 const LocalContext = "local"
 
 const (
 	// currentFile has the name of the current context.
 	currentFile = "current"
+	lockFile    = ".lock"
 	contextEnd  = ".json"
 	// contextBytesMax bounds each of the files.
 	contextBytesMax = 64 << 10
@@ -89,6 +91,9 @@ func (g *Global) FindContext() (*Context, error) {
 	}
 	return found, err
 }
+
+// Lock keeps other servers from choosing a name at the same time. Error: node.ErrLocked.
+func (c *Contexts) Lock() (io.Closer, error) { return c.disk.Lock(lockFile) }
 
 // Current returns the name of the current context. There may be no context of the name.
 func (c *Contexts) Current() string {

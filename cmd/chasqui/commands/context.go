@@ -26,9 +26,10 @@ type contextCommand struct {
 
 // Help is shown by chasqui context --help.
 func (*contextCommand) Help() string {
-	return `A context stores the endpoint of a service and the access key for it. At each start, "chasqui dev" and
-"chasqui up" write the context "local", which is the current context until you select another. Commands on the same
-machine therefore find the cluster and its key automatically. Use -c to select another context for a single command.
+	return `A context stores the endpoint of a service and the access key for it. At each start, a server writes the
+context "local", which is the current context until you select another. Commands on the same machine therefore find the
+cluster and its key automatically. A second server gets the context "local-2". Use -c to select another context for a
+single command.
 
 The order of precedence is: flags, the context selected with -c, environment variables such as AWS_ACCESS_KEY_ID, and
 the current context.

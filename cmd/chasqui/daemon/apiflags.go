@@ -164,12 +164,13 @@ func (f *apiFlags) shownConsole(g *cli.Global, host node.Host, admin string, has
 	if g.OnTerminal() {
 		return ConsoleLink(host, admin, hasTLS, keyring, false)
 	}
-	return os.Args[0] + " console"
+	return consoleCommand()
 }
 
-// printEndpoint shows how to talk to a system that listens on an address, and writes it into the context "local", so
-// that commands on this machine find the system and its key by themselves. pages is the address of the web console, or
-// "".
+func consoleCommand() string { return os.Args[0] + " console" }
+
+// printEndpoint shows how to talk to a system that listens on an address, and writes it into a context, so that
+// commands on this machine find the system and its key by themselves. pages is the result of shownConsole.
 func (f *apiFlags) printEndpoint(host node.Host, g *cli.Global, listen string, local *cli.Context, pages string) error {
 	keys := "Any access key is accepted, because only this machine can reach this address."
 	if f.AllowAnyone {
@@ -179,17 +180,13 @@ func (f *apiFlags) printEndpoint(host node.Host, g *cli.Global, listen string, l
 		keys = "Requests must be signed. The first access key, which has all permissions, is in " + local.KeyFile +
 			". With --auth off, any key is accepted."
 	}
-	option := ""
-	contexts, err := g.OpenContexts(true)
-	if err == nil {
-		err = contexts.Save(cli.LocalContext, local)
-	}
-	switch {
-	case err != nil:
+	saved, err := saveContext(host, g, local)
+	if err != nil {
 		host.Log.Warn("commands on this machine cannot find this server automatically: give them --endpoint, "+
 			"--data and an access key", "error", err)
-	case contexts.Current() != cli.LocalContext:
-		option = " -c " + cli.LocalContext
+	}
+	if pages == consoleCommand() {
+		pages += saved.option
 	}
 	more := ""
 	if host, port, err := net.SplitHostPort(listen); err == nil && cli.IsEveryAddress(host) && f.PublicURL == "" {
@@ -201,7 +198,7 @@ func (f *apiFlags) printEndpoint(host node.Host, g *cli.Global, listen string, l
 	}
 	_, err = fmt.Fprintf(g.Stdout, `
 chasqui is ready at %[1]s
-%[6]s
+%[9]s%[6]s
   %[5]s queue create hello%[2]s
   %[5]s msg send hello "hello, world"%[2]s
   %[5]s msg receive hello --delete%[2]s
@@ -213,7 +210,7 @@ For the AWS CLI and the AWS SDKs:
 
 %[3]s
 %[4]sCtrl-C stops the server. To start afresh, delete %[7]s afterwards.
-%[8]s`, local.Endpoint, option, keys, more, os.Args[0], pages, local.Data, f.containerAdvice(listen))
+%[8]s`, local.Endpoint, saved.option, keys, more, os.Args[0], pages, local.Data, f.containerAdvice(listen), saved.note)
 	return err
 }
 

@@ -76,18 +76,16 @@ func (m *allRoles) tell(ctx context.Context) error {
 	if err := m.declaration.awaitEnd(ctx); err != nil {
 		return err
 	}
-	contexts, err := m.global.OpenContexts(true)
-	if err == nil {
-		local := m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data)
-		local.Shortcut = m.shortcut(m.clientsAt)
-		local.ServiceURL = m.serviceURL()
-		err = contexts.Save(cli.LocalContext, local)
-	}
+	local := m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data)
+	local.Shortcut = m.shortcut(m.clientsAt)
+	local.ServiceURL = m.serviceURL()
+	saved, err := saveContext(p.host, m.global, local)
 	if err != nil {
 		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
 	}
 	if m.Tiebreaker {
-		_, err := fmt.Fprintln(m.global.Stdout, "chasqui is ready as a tiebreaker. Clients use the other machines")
+		_, err := fmt.Fprint(m.global.Stdout, "chasqui is ready as a tiebreaker. Clients use the other machines\n",
+			saved.note)
 		return err
 	}
 	m.warnOfUnreachableQueues(ctx)
@@ -110,7 +108,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +
 			" --admin " + cli.LocalAddress(admin) + "\n"
 	}
-	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)
+	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s%s", m.endpoint(), saved.note, next)
 	return err
 }
 

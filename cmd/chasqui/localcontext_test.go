@@ -1,0 +1,90 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest"
+)
+
+// announce starts a server in a data directory, and returns what it prints when it is ready.
+func (d *drill) announce(command, data string, port int) string {
+	d.Helper()
+	command += fmt.Sprintf(" --data %s --listen 127.0.0.1:%d --admin= --slots 1 --log-level warn", data, port)
+	if strings.HasPrefix(command, "serve") {
+		command += fmt.Sprintf(" --alone --auth off --self 127.0.0.1 --cluster 127.0.0.1:%d"+smallJournal, port+100)
+	}
+	var out nodetest.Output
+	d.background(data, func(ctx context.Context) { fmt.Fprintln(&d.log, d.execute(ctx, command, &out, &d.log)) })
+	d.await(func() error {
+		if !strings.Contains(out.String(), "is ready") {
+			return fmt.Errorf("%s is not ready", data)
+		}
+		return nil
+	})
+	return out.String()
+}
+
+// reaches requires that commands with some flags go to a port.
+func (d *drill) reaches(flags string, port int) {
+	d.Helper()
+	require.Contains(d, d.run("context env "+flags), fmt.Sprintf("SQS=http://127.0.0.1:%d\n", port))
+}
+
+func TestCommandsStayWithAProductionServer(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		require.NotContains(d, d.announce("serve", "production", 9001), "context")
+		require.Contains(d, d.announce("serve", "copy", 9002), "The context local stays with the server at "+
+			"http://127.0.0.1:9001. For this server, add -c local-2")
+		d.reaches("", 9001)
+		d.reaches("-c local-2", 9002)
+
+		d.stop("production", "copy")
+		require.Contains(d, d.announce("dev", "dev", 9003), "queue create hello -c local-3")
+		require.Contains(d, d.announce("serve", "copy", 9004), "-c local-2")
+		d.reaches("", 9001)
+		d.reaches("-c local-2", 9004)
+
+		// Requests for the stopped server now arrive at another one in any case.
+		require.Contains(d, d.announce("dev", "trial", 9001), "The previous context was renamed to local-4")
+		require.Regexp(d, `(?s)"name": "local-4".*production`, d.run("context ls -o json"))
+		d.stop("trial")
+		require.Contains(d, d.announce("serve", "production", 9001), "The context local now leads to this server")
+		d.run("queue ls --deleted")
+	})
+}
+
+func TestAStoppedTrialGivesUpItsContext(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.announce("dev", "first", 9001)
+		require.Contains(d, d.announce("dev", "second", 9002), "-c local-2")
+		d.reaches("", 9001)
+
+		d.stop("first", "second")
+		require.Contains(d, d.announce("dev", "second", 9003), "no longer to the stopped one")
+		d.reaches("", 9003)
+		d.reaches("-c local-2", 9003)
+
+		d.stop("second")
+		d.announce("serve", "removed", 9004)
+		d.stop("removed")
+		require.NoError(d, os.RemoveAll("removed"))
+		require.NotContains(d, d.announce("dev", "first", 9001), "The context")
+		d.reaches("", 9001)
+	})
+}
+
+func TestAServerKeepsAContextThatTheUserHasAdded(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.run("context add local http://127.0.0.1:9001")
+		require.Contains(d, d.announce("dev", "dev", 9002), "-c local-2")
+		d.reaches("", 9001)
+	})
+}
