@@ -56,6 +56,8 @@
 //	queue.go            the record of a queue
 //	queues.go           creating, changing and purging queues by the rules of SQS
 //	deletion.go         deleting and restoring queues
+//	retention.go        deletion protection against a shorter retention
+//	missingtarget.go    rejecting a missing dead-letter queue after all other mistakes
 //	placement.go        choosing the slots of a new queue
 //	attributes.go       the table of queue attributes
 //	attributevalues.go  parsing, comparing and encoding attributes
