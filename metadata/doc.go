@@ -82,6 +82,7 @@
 //	raftgroups.go     the Raft groups in a status, and their voters
 //	maystop.go        whether a host can be stopped safely
 //	survival.go       which failures the cluster would survive
+//	machines.go       which hosts share a machine
 //	layout.go         unsafe placements of replicas
 //	lag.go            followers that lag
 //

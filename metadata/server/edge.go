@@ -205,6 +205,7 @@ func (e *edgeHosts) forTopology(now time.Time) metadata.EdgeViews {
 	for i := range views {
 		views[i].Problems = nil
 		views[i].Demands = nil
+		views[i].Vitals.BootID = "" // commands of earlier releases read the topology too
 	}
 	return views
 }

@@ -73,6 +73,19 @@ func TestFrontendsAreListedUntilTheyAreSilentForLong(t *testing.T) {
 	})
 }
 
+// The topology is encoded in the same way for every reader, including commands of earlier releases.
+func TestOnlyTheStatusHasBootIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.servers[0].Close()
+		info := metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a"}
+		info.Vitals.BootID = "kernel"
+		c.tell(0, info)
+		require.Equal(t, "kernel", c.servers[0].status().Edge[0].Vitals.BootID)
+		require.Empty(t, c.servers[0].ownCellTopology().Edge[0].Vitals.BootID)
+	})
+}
+
 func TestOfASilentFrontendOnlyLossesAreShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
