@@ -73,6 +73,8 @@ type MemberStatus struct {
 	Shards []replicas.Status
 	// Zone is the data center of the host, or "" if none is configured.
 	Zone string
+	// Problems are the host's own problems. Other hosts send theirs in heartbeats.
+	Problems hoststatus.Problems
 }
 
 // BackendStatus is one backend host.
@@ -200,7 +202,8 @@ func (s *Status) levelNoteFor(f *msgpack.Fields) *string {
 
 // Fields implements msgpack.Record.
 func (m *MemberStatus) Fields(f *msgpack.Fields) {
-	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "" && f.ReaderKnows(feature.WholeCopies))
+	withProblems := len(m.Problems) > 0 && f.ReaderKnows(feature.MemberProblems)
+	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "" && f.ReaderKnows(feature.WholeCopies), withProblems)
 	f.String(&m.ID, catalog.HostIDBytesMax)
 	f.String(&m.Address, catalog.AddressBytesMax)
 	f.Bool(&m.Reachable)
@@ -213,6 +216,9 @@ func (m *MemberStatus) Fields(f *msgpack.Fields) {
 	}
 	if optional > 1 {
 		f.Cut(&m.Zone, catalog.ZoneBytesMax)
+	}
+	if optional > 2 {
+		f.Record(&m.Problems)
 	}
 }
 

@@ -62,6 +62,7 @@ func (s *Server) memberStatus() metadata.MemberStatus {
 		Group:     s.replica.Status(),
 		Vitals:    s.cfg.Vitals(),
 		Zone:      s.cfg.Zone,
+		Problems:  s.host.Problems.Problems(),
 	}
 	if member.Zone == "" {
 		member.Zone = s.cfg.Zones[s.cfg.HostID]

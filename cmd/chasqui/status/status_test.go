@@ -15,6 +15,8 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
 
@@ -282,4 +284,17 @@ func TestWhatWasNotExaminedIsNotCalledHealthy(t *testing.T) {
 	require.True(t, r.Healthy)
 	require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nnot examined: whether a restart keeps the data of old ")
 	require.Regexp(t, "drained +stopped", r.tables(leastTables))
+}
+
+// The web console asks no host directly.
+func TestTheStatusHasTheProblemsOfMetadataHosts(t *testing.T) {
+	member := metadata.MemberStatus{ID: "m", Reachable: true, Problems: hoststatus.Problems{{Code: health.DiskFull}}}
+	for level, want := range map[int]int{feature.MemberProblems - 1: 0, feature.MemberProblems: 1} {
+		var got metadata.Status
+		sent := &metadata.Status{Members: []metadata.MemberStatus{member}}
+		require.NoError(t, msgpack.Decode(msgpack.EncodeFor(level, sent), &got))
+		r := newReport(time.Now(), nil)
+		r.diagnosis.AddStatus(&got)
+		require.Len(t, r.diagnosis.Findings(), want)
+	}
 }

@@ -255,6 +255,8 @@ const (
 	BootIDs = 13
 	// TermHistories makes snapshots say where the latest terms of the Raft log ended.
 	TermHistories = 13
+	// MemberProblems adds the problems of each metadata host to the status, so that the web console shows them.
+	MemberProblems = 13
 	// SequenceBases lets a restored FIFO queue continue above the sequence numbers of the lost cluster.
 	SequenceBases = 13
 	// BackupPassphrases lets backups carry the keyring, the catalog record its exports, and its file keep retired keys.

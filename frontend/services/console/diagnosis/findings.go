@@ -65,6 +65,13 @@ func New(now time.Time, hostID func(nameOrAddress string) string) *Diagnosis {
 func (d *Diagnosis) AddStatus(status *metadata.Status) {
 	d.status = status
 	d.AddProblems(status.AnsweredBy, status.Problems...)
+	members := status.Members
+	for i := range status.Cells {
+		members = slices.Concat(members, status.Cells[i].Members)
+	}
+	for i := range members {
+		d.AddProblems(members[i].ID, members[i].Problems...)
+	}
 	for i := range status.Backends {
 		d.AddProblems(status.Backends[i].Host.ID, status.Backends[i].Problems...)
 	}
