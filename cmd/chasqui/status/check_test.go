@@ -127,6 +127,9 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"zones", toDo, "of b is unknown", func(s *survey) { s.status.Backends[1].Host.Zone = "local" }},
 		{"zones", notSeen, "earlier", func(s *survey) { s.status.Backends[1].Host.Zone, s.Level = "", 10 }},
 		{"zones", toDo, "all frontends are in", func(s *survey) { s.hosts = s.hosts[:1] }},
+		{"tls", notSeen, "no answer", func(s *survey) {
+			s.hosts = append(s.hosts, surveyedHost{id: "tls-1", role: localcluster.TLS, err: os.ErrClosed})
+		}},
 		{"tls", toDo, "traffic between hosts", func(s *survey) { s.plainCluster = true }},
 		{"tls", toDo, "HTTP: b", func(s *survey) { s.hosts[1].Endpoint, s.hosts[1].Plain = "http://b", "b:2" }},
 		{"tls", notSeen, "proxy", func(s *survey) { s.hosts[1].Plain = "b:2" }},

@@ -181,7 +181,12 @@ func (s *survey) checkTLS() Check {
 			"Give them keys instead of --plain-cluster (docs/single-roles.md).")
 	}
 	ownProxy := slices.ContainsFunc(s.hosts, func(h surveyedHost) bool { return h.role == localcluster.TLS })
-	return bySetup(s.frontends(), good("clients and hosts use TLS"), func(h *surveyedHost) Check {
+	// Only a proxy that responds can report that its certificate expires.
+	examined := slices.DeleteFunc(slices.Clone(s.hosts), func(h surveyedHost) bool {
+		isSilentProxy := h.role == localcluster.TLS && h.err != nil
+		return !h.isFrontend && !isSilentProxy
+	})
+	return bySetup(examined, good("clients and hosts use TLS"), func(h *surveyedHost) Check {
 		switch https := strings.HasPrefix(h.Endpoint, "https://"); {
 		case https && (h.Plain == "" || ownProxy && cli.IsLoopback(h.Plain)):
 			return checkConsoleTLS(h.Console)
