@@ -23,6 +23,7 @@ import (
 	"chasqui/node/identity"
 	"chasqui/node/level"
 	"chasqui/node/rpc"
+	"chasqui/node/textfile"
 	"chasqui/node/secure"
 )
 
@@ -105,7 +106,7 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 	}
 	for _, arg := range args {
 		if !utf8.ValidString(arg) { // kong has garbled it
-			return misused(command, cli.Misused("%q: %w", arg, cli.ErrNotUTF8))
+			return misused(command, cli.Misused("%q: %w", arg, textfile.ErrNotUTF8))
 		}
 	}
 	if isServer(command) {

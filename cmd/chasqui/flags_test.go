@@ -18,6 +18,7 @@ import (
 	"chasqui/frontend/balancer"
 	"chasqui/metadata"
 	"chasqui/node"
+	"chasqui/node/textfile"
 	"chasqui/sim/onecommand"
 )
 
@@ -342,7 +343,7 @@ func TestAnArgumentIsUTF8(t *testing.T) {
 		{"queue", "create", "\xfc"},
 	} {
 		err := run(args, io.Discard, io.Discard, nil)
-		require.ErrorIs(t, err, cli.ErrNotUTF8, "%q", args)
+		require.ErrorIs(t, err, textfile.ErrNotUTF8, "%q", args)
 		require.Equal(t, cli.ExitMisused, cli.ExitCode(err, 0))
 	}
 }

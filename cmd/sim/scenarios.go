@@ -80,7 +80,10 @@ func readScenario(file *os.File, seed uint64, o *scenario.Organisation) (*scenar
 	if len(text) > scenarioBytesMax {
 		return nil, fmt.Errorf("a scenario file may have at most %d MiB", scenarioBytesMax>>20)
 	}
-	text = textfile.Decode(text)
+	text, err = textfile.Decode(text)
+	if err != nil {
+		return nil, err
+	}
 	if filepath.Ext(file.Name()) == ".json" || bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return scenario.Read(bytes.NewReader(text))
 	}

@@ -97,12 +97,16 @@ func (k *Keyring) text() string {
 func Load(disk node.Disk, name string) (*Keyring, error) {
 	content, err := identity.ReadFile(disk, name, fileBytesMax)
 	if err == nil {
-		var k *Keyring
-		if k, err = Parse(string(textfile.Decode(content))); err == nil {
-			return k, nil
-		}
+		content, err = textfile.DecodeASCII(content)
 	}
-	return nil, fmt.Errorf("read keyring %s: %w", name, err)
+	var keyring *Keyring
+	if err == nil {
+		keyring, err = Parse(string(content))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read keyring %s: %w", name, err)
+	}
+	return keyring, nil
 }
 
 // Parse reads the text of a file. Its errors never contain a key.

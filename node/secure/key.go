@@ -55,7 +55,11 @@ func LoadKey(host node.Host, name string) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	block, _ := pem.Decode(textfile.Decode(content))
+	text, err := textfile.DecodeASCII(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s contains no key: %w", name, err)
+	}
+	block, _ := pem.Decode(text)
 	if block == nil || block.Type != keyBlock {
 		return nil, fmt.Errorf("%s contains no key: a PEM block %q is expected", name, keyBlock)
 	}

@@ -92,9 +92,13 @@ func FormatPins(pins []Pin) []byte {
 
 // ParsePins reads the content of a file of pins, which has at least one.
 func ParsePins(content []byte) ([]Pin, error) {
+	text, err := textfile.DecodeASCII(content)
+	if err != nil {
+		return nil, err
+	}
 	var pins []Pin
 	number := 0
-	for line := range strings.Lines(string(textfile.Decode(content))) {
+	for line := range strings.Lines(string(text)) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		fields := strings.Fields(line)

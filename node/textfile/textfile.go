@@ -1,74 +1,107 @@
-// Package textfile decodes text as editors, shells and spreadsheets save it.
+// Package textfile reads text that people have saved: UTF-8, or UTF-16 with a byte order mark. It guesses no encoding.
 package textfile
 
 import (
 	"bufio"
 	"bytes"
+	"errors"
+	"fmt"
 	"io"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
-// Reader returns text as UTF-8 without a byte-order mark. Windows saves UTF-16 with such a mark, and some programs
-// without. Reader waits for the first byte, and later for no more than its caller does.
-func Reader(r io.Reader) io.Reader {
-	text := bufio.NewReader(r)
-	first, _ := text.Peek(1) // an error comes back with the next read
+// These errors say why content is rejected.
+var (
+	ErrNotUTF8 = errors.New("this is not valid UTF-8: save the text as UTF-8, or convert it, for example with " +
+		"iconv -f WINDOWS-1252 -t UTF-8")
+	ErrNUL = errors.New("this contains a NUL byte, so it is binary data, UTF-32, or UTF-16 without a byte order mark: " +
+		"save it as text in UTF-8")
+	ErrLineEnding = errors.New("the line ends with a carriage return alone: save the text with Unix (LF) or " +
+		"Windows (CRLF) line endings")
+)
 
-	// No text has a zero, so two such bytes are one character of UTF-16.
-	if two, _ := text.Peek(min(2, text.Buffered())); len(two) == 2 && (two[0] == 0) != (two[1] == 0) {
-		order := unicode.LittleEndian
-		if two[0] == 0 {
-			order = unicode.BigEndian
-		}
-		return transform.NewReader(text, unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder())
+// Decode returns the lines of a file as UTF-8 without a byte order mark. The error names the line.
+func Decode(content []byte) ([]byte, error) { return decode(content, checkNUL, checkUTF8, checkEnding) }
+
+// DecodeVerbatim is Decode for a single value, such as the body of a message, which may have carriage returns anywhere.
+func DecodeVerbatim(content []byte) ([]byte, error) { return decode(content, checkNUL, checkUTF8) }
+
+// DecodeASCII is Decode for PEM and other formats whose values are ASCII. Their comments need not be valid UTF-8.
+func DecodeASCII(content []byte) ([]byte, error) { return decode(content, checkNUL, checkEnding) }
+
+func decode(content []byte, checks ...check) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case bytes.Equal(first, []byte{0xEF}):
-		if mark, _ := text.Peek(3); string(mark) == "\uFEFF" {
-			_, _ = text.Discard(len(mark)) // which it has
-		}
-	case bytes.Equal(first, []byte{0xFE}), bytes.Equal(first, []byte{0xFF}): // neither begins UTF-8
-		if mark, _ := text.Peek(2); bytes.Equal(mark, []byte{0xFE, 0xFF}) || bytes.Equal(mark, []byte{0xFF, 0xFE}) {
-			return transform.NewReader(text, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder())
+	number := 0
+	for line := range bytes.Lines(text) {
+		number++
+		if err := checkLine(number, line, checks...); err != nil {
+			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
 	}
-	return text
+	return text, nil
 }
 
-// Decode is Reader for the content of a file. Content in other encodings stays as it is. If all lines end with a
-// carriage return alone, as some spreadsheets save them, they get line feeds instead.
-func Decode(content []byte) []byte {
-	text := DecodeVerbatim(content)
-	if bytes.Contains(bytes.TrimSuffix(text, []byte("\n")), []byte("\n")) || bytes.HasSuffix(text, []byte("\r\n")) {
-		return text
+// Lines is Decode for a stream. The scanner returns each line as soon as it is complete, and stops at the first one
+// that is not text. Its error does not name the line. Lines waits for the first byte.
+func Lines(r io.Reader) *bufio.Scanner {
+	buffered := bufio.NewReader(r)
+	r = buffered
+	// BOMOverride waits for three bytes, so it would hold back a first line of one letter.
+	first, _ := buffered.Peek(1) // an error comes back with the next read
+	if len(first) > 0 && first[0] >= utf8.RuneSelf {
+		r = transform.NewReader(buffered, unicode.BOMOverride(transform.Nop))
 	}
-	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	lines := bufio.NewScanner(r)
+	number := 0
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		length, line, err := bufio.ScanLines(data, atEOF)
+		if length > 0 {
+			number++
+			err = checkLine(number, data[:length], checkNUL, checkUTF8, checkEnding)
+		}
+		return length, line, err
+	})
+	return lines
 }
 
-// DecodeVerbatim is Decode for content that has no lines, such as a passphrase or the body of a message.
-func DecodeVerbatim(content []byte) []byte {
-	text, _ := io.ReadAll(Reader(bytes.NewReader(content))) // memory does not fail, and UTF-16 replaces what is invalid
-	return text
+// A check examines a line with its line ending. The first line has the number 1.
+type check func(number int, line []byte) error
+
+func checkLine(number int, line []byte, checks ...check) error {
+	for _, check := range checks {
+		if err := check(number, line); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// SplitLines returns a function that splits one text into lines. If the first line ends with a carriage return alone,
-// each carriage return ends a line. Otherwise one within a line is a part of the line.
-func SplitLines() bufio.SplitFunc {
-	decided, byReturn := false, false
-	return func(data []byte, atEOF bool) (int, []byte, error) {
-		at := bytes.IndexAny(data, "\r\n")
-		if at < 0 || data[at] == '\r' && at+1 == len(data) { // a line feed may follow
-			return bufio.ScanLines(data, atEOF)
-		}
-		alone := data[at] == '\r' && data[at+1] != '\n'
-		if !decided {
-			decided, byReturn = true, alone
-		}
-		if alone && byReturn {
-			return at + 1, data[:at], nil
-		}
-		return bufio.ScanLines(data, atEOF)
+func checkNUL(_ int, line []byte) error {
+	if bytes.IndexByte(line, 0) >= 0 {
+		return ErrNUL
 	}
+	return nil
+}
+
+func checkUTF8(_ int, line []byte) error {
+	if !utf8.Valid(line) {
+		return ErrNotUTF8
+	}
+	return nil
+}
+
+// checkEnding rejects a file whose lines end with a carriage return alone, which would otherwise be read as one line.
+// In later lines, a carriage return is data.
+func checkEnding(number int, line []byte) error {
+	line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+	if number == 1 && bytes.IndexByte(line, '\r') >= 0 {
+		return ErrLineEnding
+	}
+	return nil
 }

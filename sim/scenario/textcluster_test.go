@@ -38,7 +38,7 @@ func TestATextDescribesTheClusterInAnyOrder(t *testing.T) {
 		Consumers: []workload.Consumer{c}}, s.Workload)
 
 	slices.Reverse(lines)
-	reversed, _, err := checked(strings.Join(lines, "\r"))
+	reversed, _, err := checked(strings.Join(lines, "\r\n"))
 	require.NoError(t, err)
 	require.Equal(t, s, reversed)
 

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"gopkg.in/yaml.v3"
+
+	"chasqui/node/textfile"
 )
 
 // keyError is an error about the value of a key in a configuration file. The code that checks decoded values knows no
@@ -35,7 +37,7 @@ func KeysOf(err error) (keys []string) {
 // line of the last of these, and 1 if it has none.
 func YAMLLine(text []byte, keys ...string) int {
 	line := 1
-	text, _ = DecodeText(text) // ReadYAML has reported the errors
+	text, _ = textfile.Decode(text) // ReadYAML has reported the errors
 	n, _ := parseYAML(text)
 	for _, key := range keys {
 		if name, value := findKey(n, key); name != nil {

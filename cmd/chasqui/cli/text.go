@@ -5,33 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"chasqui/node/textfile"
 )
-
-// ErrNotUTF8 means that a text is in another encoding. What is stored would be garbled.
-var ErrNotUTF8 = errors.New("this is not valid UTF-8: save the text as UTF-8, or convert it, for example with " +
-	"iconv -f WINDOWS-1252 -t UTF-8")
-
-// DecodeText returns the content of a file as UTF-8. The error names the line.
-func DecodeText(content []byte) ([]byte, error) { return validText(textfile.Decode(content)) }
-
-// DecodeBody is DecodeText for the body of a message, whose line ends stay as they are.
-func DecodeBody(content []byte) ([]byte, error) { return validText(textfile.DecodeVerbatim(content)) }
-
-func validText(text []byte) ([]byte, error) {
-	if utf8.Valid(text) {
-		return text, nil
-	}
-	valid := 0
-	for c, size := utf8.DecodeRune(text); c != utf8.RuneError || size > 1; c, size = utf8.DecodeRune(text[valid:]) {
-		valid += size
-	}
-	return nil, fmt.Errorf("line %d: %w", lineAt(text, valid), ErrNotUTF8)
-}
 
 // lineAt returns the number of the line that has a byte.
 func lineAt(text []byte, offset int) int {
@@ -48,7 +26,14 @@ const fileBytesMax = 64 << 20
 // comments may have any encoding.
 func ReadFile(g *Global, path string) ([]byte, error) {
 	content, err := readFile(g, path)
-	return textfile.Decode(content), err
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.DecodeASCII(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
 }
 
 // ReadBytes returns the content of a file that the user has named, or of the standard input.
@@ -69,7 +54,7 @@ func ReadText(g *Global, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return DecodeText(content)
+	return textfile.Decode(content)
 }
 
 // ReadJSON is ReadText for a file that has one JSON document. Package json would silently drop a second document, and
@@ -79,7 +64,7 @@ func ReadJSON(g *Global, what, path string) ([]byte, error) {
 	if err != nil {
 		return nil, Misused("%s %s: %w", what, path, err)
 	}
-	text, err := DecodeText(content)
+	text, err := textfile.Decode(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", what, path, err)
 	}

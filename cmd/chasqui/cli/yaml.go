@@ -15,13 +15,15 @@ import (
 	"unicode"
 
 	"gopkg.in/yaml.v3"
+
+	"chasqui/node/textfile"
 )
 
 // ReadYAML reads a file of names and values, in YAML or JSON. Names and dates are texts as they are written, also 2024.
 // So are the values at the places in texts, which are patterns in lower case such as "*/account". Any other number that
 // begins with a zero is an error: YAML 1.1 takes 060 for 48. With an error comes as much as could be read.
 func ReadYAML(text []byte, texts ...string) (map[string]any, error) {
-	text, err := DecodeText(text)
+	text, err := textfile.Decode(text)
 	if err != nil {
 		return nil, err
 	}

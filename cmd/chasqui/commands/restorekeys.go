@@ -37,7 +37,7 @@ func findCarriedKeys(ctx context.Context, g *cli.Global, place backup.Place,
 		return c, nil
 	}
 	var err error
-	c.passphrase, _, err = (&accounts.PassphraseFlag{Passphrase: passphraseFile}).Text(g)
+	c.passphrase, err = (&accounts.PassphraseFlag{Passphrase: passphraseFile}).Text(g)
 	if err != nil {
 		return nil, err
 	}

@@ -174,9 +174,12 @@ func (x *examination) readTried() error {
 		saved = []byte(search.TriedHead)
 		err = os.WriteFile(x.Tried, saved, 0o666)
 	}
-	text := textfile.Decode(saved)
 	if err != nil {
 		return cli.Misused("--tried: %w", err)
+	}
+	text, err := textfile.DecodeASCII(saved) // an interrupted write may have left half of a character
+	if err != nil {
+		return cli.Misused("--tried %s: %w", x.Tried, err)
 	}
 	whole := 0
 	if x.tried, whole, err = search.ReadTried(string(text), x.Queue); err != nil {

@@ -172,8 +172,9 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 		}
 		disk = host.Disk
 		content, err := identity.ReadFile(disk, name, access.KeyFileBytesMax)
+		text, notText := textfile.DecodeASCII(content)
 		// A file of another form, such as ~/.aws/credentials, may have more than this key.
-		own := slices.Contains(strings.Fields(string(textfile.Decode(content))), "AWS_ACCESS_KEY_ID="+old)
+		own := notText == nil && slices.Contains(strings.Fields(string(text)), "AWS_ACCESS_KEY_ID="+old)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:

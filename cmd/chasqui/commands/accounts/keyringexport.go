@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -23,17 +26,28 @@ type PassphraseFlag struct {
 	Passphrase string `help:"File with the passphrase, or - for standard input." type:"path" required:"" placeholder:"FILE"`
 }
 
-// Text returns the passphrase, and the same as the bytes of the file have it, which earlier versions used.
-func (p *PassphraseFlag) Text(g *cli.Global) (text, saved string, err error) {
+// Text returns the passphrase.
+func (p *PassphraseFlag) Text(g *cli.Global) (string, error) {
 	content, err := cli.ReadBytes(g, p.Passphrase)
 	if err != nil {
-		return "", "", cli.Misused("--passphrase: %w", err)
+		return "", cli.Misused("--passphrase: %w", err)
 	}
-	if text = strings.TrimRight(string(textfile.DecodeVerbatim(content)), "\r\n"); text == "" {
-		return "", "", errors.New("--passphrase: the file is empty")
-	}
-	return text, strings.TrimRight(string(content), "\r\n"), nil
+	return decodePassphrase(content)
 }
+
+func decodePassphrase(content []byte) (string, error) {
+	text, err := textfile.DecodeVerbatim(content)
+	if err != nil {
+		return "", fmt.Errorf("--passphrase: %w", err)
+	}
+	passphrase := withoutLineEnding(text)
+	if passphrase == "" {
+		return "", errors.New("--passphrase: the file is empty")
+	}
+	return passphrase, nil
+}
+
+func withoutLineEnding(text []byte) string { return strings.TrimRight(string(text), "\r\n") }
 
 // recordTimeout bounds the attempt to record an export. The export itself needs no cluster.
 const recordTimeout = 5 * time.Second
@@ -61,7 +75,7 @@ Examples:
 
 // Run writes a copy, and tells the cluster.
 func (c *keyringExportCommand) Run(g *cli.Global, selected *kong.Context) error {
-	passphrase, _, err := c.Text(g)
+	passphrase, err := c.Text(g)
 	if err != nil {
 		return err
 	}
@@ -139,13 +153,38 @@ func ReadExportedKeyring(g *cli.Global, file, passphraseFile string) (*encryptio
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
 	}
-	passphrase, saved, err := (&PassphraseFlag{passphraseFile}).Text(g)
+	saved, err := cli.ReadBytes(g, passphraseFile)
 	if err != nil {
-		return nil, err
+		return nil, cli.Misused("--passphrase: %w", err)
 	}
-	keyring, err := encryption.Import(file, string(content), passphrase)
-	if err != nil && saved != passphrase {
-		keyring, err = encryption.Import(file, string(content), saved)
+	var failure error
+	for _, passphrase := range possiblePassphrases(saved) {
+		keyring, err := encryption.Import(file, string(content), passphrase)
+		if err == nil {
+			return keyring, nil
+		}
+		failure = err
 	}
-	return keyring, err
+	_, unusable := decodePassphrase(saved)
+	return nil, errors.Join(failure, unusable)
+}
+
+// possiblePassphrases returns every passphrase that a release can have read from a file when it exported a keyring.
+// Releases have used the bytes as they are, have followed a byte order mark without checking the text, and have taken a
+// file with a NUL byte for UTF-16. Decryption is authenticated, so only the right one opens the copy.
+func possiblePassphrases(saved []byte) []string {
+	decoders := []transform.Transformer{unicode.BOMOverride(transform.Nop), transform.Nop}
+	if slices.Contains(saved, 0) {
+		decoders = append(decoders, unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder(),
+			unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder())
+	}
+	var passphrases []string
+	for _, decoder := range decoders {
+		text, _, err := transform.Bytes(decoder, saved)
+		passphrase := withoutLineEnding(text)
+		if err == nil && passphrase != "" && !slices.Contains(passphrases, passphrase) {
+			passphrases = append(passphrases, passphrase)
+		}
+	}
+	return passphrases
 }

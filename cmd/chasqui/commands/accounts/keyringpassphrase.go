@@ -47,7 +47,7 @@ Examples:
 
 // Run sets the passphrase.
 func (c *keyringPassphraseCommand) Run(g *cli.Global, selected *kong.Context) error {
-	passphrase, _, err := c.Text(g)
+	passphrase, err := c.Text(g)
 	if err != nil {
 		return err
 	}

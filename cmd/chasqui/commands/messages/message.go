@@ -2,7 +2,6 @@
 package messages
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -258,7 +257,7 @@ func ReadBody(g *cli.Global) (string, error) {
 		return "", fmt.Errorf("standard input exceeds the maximum message size of %d bytes; "+
 			"--lines sends each line separately", stdinBytesMax)
 	}
-	if body, err = cli.DecodeBody(body); err != nil {
+	if body, err = textfile.DecodeVerbatim(body); err != nil {
 		return "", fmt.Errorf("standard input: %w", err)
 	}
 	if typed {
@@ -298,16 +297,16 @@ func readLines(ctx context.Context, stdin io.Reader) <-chan input {
 				return false
 			}
 		}
-		lines := bufio.NewScanner(textfile.Reader(stdin))
-		lines.Split(textfile.SplitLines())
+		lines := textfile.Lines(stdin)
 		lines.Buffer(nil, lineBytesMax)
-		for number := 1; lines.Scan(); number++ {
+		number := 1
+		for ; lines.Scan(); number++ {
 			if line := lines.Text(); line != "" && !give(input{number: number, body: line}) {
 				return
 			}
 		}
 		if err := lines.Err(); err != nil {
-			give(input{err: fmt.Errorf("read the next line of standard input: %w", err)})
+			give(input{number: number, err: err})
 		}
 	})
 	return inputs
@@ -423,8 +422,11 @@ func (b *batchSender) send(ctx context.Context, bodies <-chan input) error {
 				continue
 			}
 		}
-		if !more || next.err != nil {
-			return errors.Join(b.flush(request), next.err)
+		if !more {
+			return b.flush(request)
+		}
+		if next.err != nil {
+			return b.located(errors.Join(next.err, b.flush(request)), strconv.Itoa(next.number))
 		}
 		if err := b.add(request, next); err != nil {
 			return err
@@ -443,7 +445,7 @@ func (b *batchSender) add(ctx context.Context, next input) error {
 		}
 	}
 	number := strconv.Itoa(next.number)
-	entry, err := types.SendMessageBatchRequestEntry{}, cli.ErrNotUTF8
+	entry, err := types.SendMessageBatchRequestEntry{}, textfile.ErrNotUTF8
 	if utf8.ValidString(next.body) {
 		entry, err = b.prepare(next.body)
 	}

@@ -21,6 +21,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/node/textfile"
 )
 
 // entry is a part of a batch, in requests and in answers.
@@ -218,8 +219,10 @@ func TestLinesAsPeopleSaveThem(t *testing.T) {
 		{"one\ntwo", "one two", ""},
 		{"\uFEFFone\r\n\r\ntwo\r\n\r\n", "one two", ""},
 		{"\xff\xfeo\x00n\x00e\x00\r\x00\n\x00\xfc\x00", "one ü", ""},
-		{"one\n\nM\xfcnchen\nfour\n", "one", "line 3: " + cli.ErrNotUTF8.Error() + "; nothing after line 1 was sent"},
-		{"M\xfcnchen\n", "", "line 1: " + cli.ErrNotUTF8.Error() + "; nothing was sent"},
+		{"one\n\nM\xfcnchen\nfour\n", "one", "line 3: " + textfile.ErrNotUTF8.Error() + "; nothing after line 1 was sent"},
+		{"M\xfcnchen\n", "", "line 1: " + textfile.ErrNotUTF8.Error() + "; nothing was sent"},
+		{"o\x00n\x00e\x00\n\x00", "", "line 1: " + textfile.ErrNUL.Error() + "; nothing was sent"},
+		{"one\rtwo\r", "", "line 1: " + textfile.ErrLineEnding.Error() + "; nothing was sent"},
 	} {
 		var sent []string
 		stored := 0
