@@ -75,6 +75,11 @@ func TestCommandsRejectAQueueOfAnotherService(t *testing.T) {
 		d.run("queue ls --deleted -c same")
 		d.run("queue ls --deleted --endpoint http://localhost:9324")
 
+		// The image of a container names its own data directory in a variable.
+		d.Setenv("CHASQUI_DATA", "dev")
+		d.rejects(cli.ExitMisused, "queue delete orders --admin --final --endpoint http://127.0.0.2:9324")
+		d.run("queue ls --deleted --endpoint http://localhost:9324")
+
 		require.Regexp(d, `(?m)^dead +0 +0 +0.*\norders +1 +0 +0[^\n]*$`, d.run("queue ls --counts"))
 	})
 }
@@ -88,5 +93,14 @@ func TestCommandsAcceptTheURLsThatTheServiceReturns(t *testing.T) {
 			d.rejects(cli.ExitNotFound, "queue show "+base+"/"+account+"/missing")
 		}
 		d.rejects(cli.ExitMisused, "queue show http://sqs.example.org:81/"+account+"/orders")
+	})
+}
+
+func TestAReplacedContextIsReported(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		for range 2 {
+			require.NotContains(d, d.run("context add shop http://127.0.0.2:9324"), "warning")
+		}
+		require.Contains(d, d.run("context add shop http://127.0.0.3:9324"), "no longer leads to http://127.0.0.2:9324")
 	})
 }

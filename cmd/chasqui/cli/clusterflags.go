@@ -43,7 +43,13 @@ func (f *ClusterFlags) AfterApply(ctx *kong.Context, g *Global) error {
 	if OnCommandLine(ctx, "context") && !OnCommandLine(ctx, "data") && !OnCommandLine(ctx, "metadata") {
 		f.Metadata, f.Data = nil, ""
 	}
-	if len(f.Metadata) > 0 || f.Data != "" {
+	if len(f.Metadata) > 0 || OnCommandLine(ctx, "data") && f.Data != "" {
+		return nil
+	}
+	if f.Data != "" { // from a variable, as in every container
+		if OnCommandLine(ctx, "endpoint") && !f.isKnownAt(g, endpointFlag(ctx)) {
+			f.mustServe = endpointFlag(ctx)
+		}
 		return nil
 	}
 	context, err := g.FindContext()
@@ -60,6 +66,12 @@ func (f *ClusterFlags) AfterApply(ctx *kong.Context, g *Global) error {
 		f.mustServe = endpoint
 	}
 	return nil
+}
+
+// isKnownAt reports whether the current context belongs to the data directory, and has an endpoint.
+func (f *ClusterFlags) isKnownAt(g *Global, endpoint string) bool {
+	context, err := g.FindContext()
+	return err == nil && FollowLinks(context.Data) == FollowLinks(f.Data) && LeadsTo(endpoint, context.Endpoints()...)
 }
 
 // endpointFlag returns the value of --endpoint, or "". As for the other flags, -c wins over variables.

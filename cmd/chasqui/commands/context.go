@@ -163,8 +163,12 @@ func (c *contextAddCommand) Run(g *cli.Global) error {
 	}
 	context := &cli.Context{Endpoint: c.Endpoint, Region: c.Region, KeyFile: c.KeyFile, CAFile: c.CA, Data: c.Data,
 		Metadata: c.Metadata, KeyFlags: c.KeyFlags}
+	previous, unreadable := contexts.Load(c.Name)
 	if err := contexts.Save(c.Name, context); err != nil {
 		return err
+	}
+	if unreadable == nil && previous.Endpoint != c.Endpoint {
+		fmt.Fprintf(g.Stderr, "warning: the context %s no longer leads to %s\n", c.Name, previous.Endpoint)
 	}
 	_, err = fmt.Fprintf(g.Stdout,
 		"added %s; use it with -c %[1]s, or for all commands with \"chasqui context use %[1]s\"\n", c.Name)
