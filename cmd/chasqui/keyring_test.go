@@ -58,3 +58,26 @@ func TestAKeyringIsExportedToTheStandardOutput(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, made, imported)
 }
+
+func TestAnExportDestroysNoOtherKeys(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("words", []byte("correct horse"), 0o600))
+	mustRun(t, "keyring create lost", "keyring create new", "keyring export lost copy --passphrase words")
+	for _, file := range []string{"lost", "new", "words"} {
+		require.ErrorContains(t, refused(t, "keyring", "export", "new", file, "--passphrase", "words"), "would replace")
+	}
+
+	const export = "keyring export new copy --passphrase words"
+	mustRun(t, export, "keyring add new", export)
+	kept, err := filepath.Glob("copy.*")
+	require.NoError(t, err)
+	require.Len(t, kept, 1, "only the copy of the other keyring is worth keeping")
+	for original, exported := range map[string]string{"lost": kept[0], "new": "copy"} {
+		mustRun(t, "keyring import "+exported+" imported-"+original+" --passphrase words")
+		want, err := os.ReadFile(original)
+		require.NoError(t, err)
+		imported, err := os.ReadFile("imported-" + original)
+		require.NoError(t, err)
+		require.Equal(t, want, imported)
+	}
+}

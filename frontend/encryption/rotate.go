@@ -201,6 +201,15 @@ func (k *Keyring) exportWith(random node.Random, salt, key []byte) []byte {
 	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(slices.Concat(salt, sealed)) + "\n")
 }
 
+// IsExport reports whether a file begins like one of Export.
+func IsExport(content string) bool { return strings.HasPrefix(strings.TrimSpace(content), copyHead) }
+
+// HasKeysOf reports whether the keyring has every key of another one, in use or retired.
+func (k *Keyring) HasKeysOf(other *Keyring) bool {
+	own := k.allKeys()
+	return !slices.ContainsFunc(other.allKeys(), func(key [keyBytes]byte) bool { return !slices.Contains(own, key) })
+}
+
 // Import reads what Export returned. name is the file's name.
 func Import(name, content, passphrase string) (*Keyring, error) {
 	head, rest, _ := strings.Cut(strings.TrimSpace(content), "\n")

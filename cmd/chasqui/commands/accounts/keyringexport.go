@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/textfile"
 )
@@ -40,14 +42,13 @@ func decodePassphrase(content []byte) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--passphrase: %w", err)
 	}
-	passphrase := withoutLineEnding(text)
+	// Nobody sees this white space, so it does not survive the way through a password manager.
+	passphrase := strings.ReplaceAll(strings.TrimSpace(string(text)), "\r\n", "\n")
 	if passphrase == "" {
 		return "", errors.New("--passphrase: the file is empty")
 	}
 	return passphrase, nil
 }
-
-func withoutLineEnding(text []byte) string { return strings.TrimRight(string(text), "\r\n") }
 
 // recordTimeout bounds the attempt to record an export. The export itself needs no cluster.
 const recordTimeout = 5 * time.Second
@@ -63,6 +64,9 @@ type keyringExportCommand struct {
 func (*keyringExportCommand) Help() string {
 	return `Store the copy and the passphrase separately, on other machines. Anyone who has both can decrypt all messages.
 You need a new copy after each key rotation. With "chasqui keyring set-passphrase", backups carry such a copy instead.
+
+The command replaces no file other than an earlier copy. If that copy has other keys or another passphrase, it is kept
+under a new name.
 
 If the cluster is running, it records the export, which ends the warning keyring-not-copied. The command finds the
 cluster by the data directory that has the keyring file, or else like other commands.
@@ -95,9 +99,6 @@ func (c *keyringExportCommand) Run(g *cli.Global, selected *kong.Context) error 
 }
 
 func (c *keyringExportCommand) write(g *cli.Global, keyring *encryption.Keyring, passphrase string) error {
-	if c.Copy != "-" && cli.FollowLinks(c.Copy) == cli.FollowLinks(c.File) {
-		return cli.Misused("the copy would replace the keyring %s: choose another file", c.File)
-	}
 	directory := filepath.Dir(c.Copy)
 	if c.Copy == "-" {
 		directory = "" // the working directory may be read-only
@@ -115,9 +116,36 @@ func (c *keyringExportCommand) write(g *cli.Global, keyring *encryption.Keyring,
 		_, err = g.Stdout.Write(content)
 		return err
 	}
+	if err := c.keepPrevious(g, host, keyring, passphrase); err != nil {
+		return err
+	}
 	if err := identity.WriteFile(host.Disk, filepath.Base(c.Copy), content); err != nil {
 		return fmt.Errorf("write %s: %w", c.Copy, err)
 	}
+	return nil
+}
+
+// keepPrevious makes sure that nothing is lost when the copy replaces an existing file. An earlier copy may have the
+// only keys for the backups of a lost cluster.
+func (c *keyringExportCommand) keepPrevious(g *cli.Global, host node.Host, keyring *encryption.Keyring,
+	passphrase string) error {
+	previous, err := cli.ReadFile(g, c.Copy)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || err == nil && len(previous) == 0:
+		return nil
+	case err != nil:
+		return fmt.Errorf("the copy would replace a file that cannot be read: %w", err)
+	case !encryption.IsExport(string(previous)):
+		return cli.Misused("the copy would replace %s, which is not an earlier copy: choose another file", c.Copy)
+	}
+	if earlier, err := encryption.Import(c.Copy, string(previous), passphrase); err == nil && keyring.HasKeysOf(earlier) {
+		return nil
+	}
+	kept := fmt.Sprintf("%s.%d", c.Copy, host.Clock.Now().UnixMilli())
+	if err := identity.WriteFile(host.Disk, filepath.Base(kept), previous); err != nil {
+		return fmt.Errorf("keep the earlier copy as %s: %w", kept, err)
+	}
+	fmt.Fprintf(g.Stderr, "warning: the earlier copy has other keys or another passphrase, so it was kept as %s\n", kept)
 	return nil
 }
 
@@ -170,8 +198,9 @@ func ReadExportedKeyring(g *cli.Global, file, passphraseFile string) (*encryptio
 }
 
 // possiblePassphrases returns every passphrase that a release can have read from a file when it exported a keyring.
-// Releases have used the bytes as they are, have followed a byte order mark without checking the text, and have taken a
-// file with a NUL byte for UTF-16. Decryption is authenticated, so only the right one opens the copy.
+// Releases have kept white space, have used the bytes as they are, have followed a byte order mark without checking the
+// text, and have taken a file with a NUL byte for UTF-16. Decryption is authenticated, so only the right one opens the
+// copy.
 func possiblePassphrases(saved []byte) []string {
 	decoders := []transform.Transformer{unicode.BOMOverride(transform.Nop), transform.Nop}
 	if slices.Contains(saved, 0) {
@@ -179,9 +208,12 @@ func possiblePassphrases(saved []byte) []string {
 			unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder())
 	}
 	var passphrases []string
+	if passphrase, err := decodePassphrase(saved); err == nil {
+		passphrases = append(passphrases, passphrase)
+	}
 	for _, decoder := range decoders {
 		text, _, err := transform.Bytes(decoder, saved)
-		passphrase := withoutLineEnding(text)
+		passphrase := strings.TrimRight(string(text), "\r\n")
 		if err == nil && passphrase != "" && !slices.Contains(passphrases, passphrase) {
 			passphrases = append(passphrases, passphrase)
 		}

@@ -63,3 +63,15 @@ func TestANewPassphraseMustBeText(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "Tür", passphrase)
 }
+
+func TestInvisibleWhiteSpaceIsNoPartOfAPassphrase(t *testing.T) {
+	flag := &PassphraseFlag{cli.StandardInput}
+	for _, saved := range []string{"a b\nc", "a b\nc \r\n", " a b\r\nc\r\n", "\na b\nc\t\n  \n", "a b\nc\u00a0"} {
+		passphrase, err := flag.Text(&cli.Global{Stdin: strings.NewReader(saved)})
+		require.NoError(t, err)
+		require.Equal(t, "a b\nc", passphrase, "%q", saved)
+	}
+	_, err := flag.Text(&cli.Global{Stdin: strings.NewReader(" \n")})
+	require.ErrorContains(t, err, "the file is empty")
+	require.Equal(t, []string{"a", "a "}, possiblePassphrases([]byte("a \n")), "for new and for released exports")
+}
