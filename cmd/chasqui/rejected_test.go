@@ -4,6 +4,8 @@ package main
 
 import (
 	"io"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +94,24 @@ func TestARejectedRootKeyCreatesNoAccount(t *testing.T) {
 		before := d.run("account ls")
 		require.Contains(d, d.said("key create --root --file taken"), "exists already")
 		require.Equal(d, before, d.run("account ls"))
+	})
+}
+
+func TestAKeyWhoseSecretNobodyGetsIsDeleted(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.startQuietDev("")
+		d.run("key create --root")
+		d.run("user create alice")
+		first := regexp.MustCompile(`CHSQ\w+`).FindString(d.run("key create alice -o json"))
+		before := d.run("key ls")
+		require.NoError(d, os.MkdirAll("blocked.tmp/full", 0o700)) // in place of the temporary file
+		_, closed := io.Pipe()
+		require.NoError(d, closed.Close())
+		for _, command := range []string{"key create alice", "key rotate " + first} {
+			require.Contains(d, d.said(command+" --file blocked"), "was deleted again")
+			require.ErrorContains(d, d.execute(d.Context(), command+" -o json", closed, io.Discard), "was deleted again")
+			require.Equal(d, before, d.run("key ls"), command)
+		}
 	})
 }
 

@@ -135,7 +135,7 @@ func (c *keyCreateCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		if err := c.showKey(g, key); err != nil {
+		if err := c.showKey(ctx, g, admin, key); err != nil {
 			return err
 		}
 		if c.Root {
@@ -151,12 +151,20 @@ var errNoTerminal = cli.Misused("the output is not a terminal: pass --file FILE 
 // shows reports whether the secret is shown.
 func (c *keyCreateCommand) shows(g *cli.Global) bool { return c.Output == "json" || g.OnTerminal() }
 
-func (c *keyCreateCommand) showKey(g *cli.Global, key *access.Key) error {
+// showKey prints a new key, or the name of its file. It deletes a key that can be neither printed nor found in a file.
+func (c *keyCreateCommand) showKey(ctx context.Context, g *cli.Global, admin *access.Admin, key *access.Key) error {
 	text := key.ShellLines()
 	if !c.shows(g) {
 		text = "the key is in " + c.File
 	}
-	return cli.Show(g.Stdout, c.Output, key, nil, [][]string{{text}})
+	err := cli.Show(g.Stdout, c.Output, key, nil, [][]string{{text}})
+	switch {
+	case err == nil:
+		return nil
+	case c.File == "":
+		return withdrawKey(ctx, admin, key, fmt.Errorf("print the key: %w", err))
+	}
+	return fmt.Errorf("key %s was created, and is in %s: %w", key.ID, c.File, err)
 }
 
 // create makes the key, and writes it to the file if there is to be one. The file must be new, or have the key old.
@@ -207,11 +215,20 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 	// Programs may read the file at any time, and use what they find.
 	if disk != nil {
 		if err := identity.WriteFile(disk, name, []byte(key.Lines()+"\n")); err != nil {
-			return nil, fmt.Errorf("key %s was created, but cannot be written to %s: delete the key, and create another: %w",
-				key.ID, c.File, err)
+			return nil, withdrawKey(ctx, admin, key, fmt.Errorf("write the key to %s: %w", c.File, err))
 		}
 	}
 	return key, nil
+}
+
+// withdrawKey deletes a new key whose secret nobody has received, because it would count towards its owner's limit. It
+// returns cause, and what has become of the key.
+func withdrawKey(ctx context.Context, admin *access.Admin, key *access.Key, cause error) error {
+	id := catalog.IdentityID{Account: key.Account, User: key.User, Key: key.ID}
+	if err := admin.Client.DeleteIdentity(ctx, id); err != nil {
+		return fmt.Errorf("%w; the key %s was created, so delete it with chasqui key delete: %v", cause, key.ID, err)
+	}
+	return fmt.Errorf("%w; the new key was deleted again", cause)
 }
 
 type keyRotateCommand struct {
@@ -264,9 +281,8 @@ func (c *keyRotateCommand) Run(g *cli.Global) error {
 			return err
 		}
 		// The old key gets its end last. If the command is interrupted before, the owner still has a key that works.
-		if err := next.showKey(g, key); err != nil {
-			return fmt.Errorf("key %s was created, but cannot be shown: delete the key, and run the command again: %w",
-				key.ID, err)
+		if err := next.showKey(ctx, g, admin, key); err != nil {
+			return err
 		}
 		end := admin.Host.Clock.Now().Add(c.Grace).UnixMilli()
 		_, err = changeIdentity(ctx, admin, what, is, func(i *catalog.Identity) error {
