@@ -103,16 +103,36 @@ func TestCompatIgnoresTheAccountInARNs(t *testing.T) {
 	})
 }
 
-func TestCompatWarnsOfQueuesInAnotherAccount(t *testing.T) {
+const unreachableQueues = "cannot reach the queues and messages of account "
+
+func TestCompatDoesNotStartIfAllQueuesAreInAnotherAccount(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
-		const warning = "cannot reach the queues and messages of account "
+		const server = compatMachine + " --queues custom.conf"
 		d.writeText("custom.conf", "queues { jobs { } }")
-		d.startAndRead("before", compatMachine+" --queues custom.conf")
-		require.NotContains(d, d.log.String(), warning)
-		d.stop("before")
+		d.startAndRead("compat", server)
+		d.run("msg send jobs kept")
+		d.stop("compat")
 		d.writeText("custom.conf", "aws.accountId = 123456789012, queues { jobs { } }")
-		d.startAndRead("after", compatMachine+" --queues custom.conf")
-		require.Contains(d, d.log.String(), warning+"000000000000")
+		for range 2 {
+			require.Contains(d, d.rejects(cli.ExitMisconfigured, server), unreachableQueues+account)
+		}
+
+		d.startAndRead("compat", server+" --account "+account)
+		require.Contains(d, d.run("msg receive jobs"), "kept")
+		d.run("queue delete jobs")
+		d.startAndRead("compat", server)
+		require.Contains(d, d.run("queue show jobs"), "123456789012")
+		require.NotContains(d, d.log.String(), unreachableQueues)
+	})
+}
+
+func TestCompatWarnsIfTwoAccountsHaveQueues(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.startAndRead("server", "serve --alone --auth off --listen 127.0.0.1:9324 --data data --slots 1"+smallJournal)
+		d.run("queue create jobs")
+		d.run("queue create jobs --access-key 123456789012 --secret-key any")
+		d.startAndRead("server", compatMachine)
+		require.Contains(d, d.log.String(), unreachableQueues+"123456789012")
 	})
 }
 

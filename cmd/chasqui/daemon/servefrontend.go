@@ -24,6 +24,9 @@ import (
 )
 
 func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyring) (*role, error) {
+	if err := m.checkReachableQueues(ctx); err != nil {
+		return nil, err
+	}
 	p := m.process
 	listen, err := m.clientAddresses(ctx)
 	if err != nil {

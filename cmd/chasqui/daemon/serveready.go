@@ -88,7 +88,6 @@ func (m *allRoles) tell(ctx context.Context) error {
 			saved.note)
 		return err
 	}
-	m.warnOfUnreachableQueues(ctx)
 	next, where := "", " on one of the first three hosts"
 	if m.plan.State.HasNoPeers() {
 		where = ""
@@ -112,21 +111,28 @@ func (m *allRoles) tell(ctx context.Context) error {
 	return err
 }
 
-// warnOfUnreachableQueues names the accounts whose queues no client reaches, because --compat without authentication
-// serves only one account. Declared queues of the same names would otherwise hide that the messages are elsewhere.
-func (m *allRoles) warnOfUnreachableQueues(ctx context.Context) {
-	if m.emulation == nil || m.Auth != "off" {
-		return
+// checkReachableQueues returns an error if all queues are in other accounts than the one that --compat serves without
+// authentication. Clients would take the server for empty, while their messages expire. It must run before the frontend
+// starts, which would create queues in the new account.
+func (m *allRoles) checkReachableQueues(ctx context.Context) error {
+	if m.emulation == nil || m.Auth != "off" || m.plan.State.Founds() {
+		return nil
 	}
 	log := m.process.host.Log
-	others, err := accounts.OthersWithQueues(ctx, m.global, m.Data, m.Account)
+	others, isUsed, err := accounts.OthersWithQueues(ctx, m.global, m.Data, m.Account)
 	if err != nil && ctx.Err() == nil {
 		log.Warn("cannot tell whether other accounts have queues", "error", err)
 	}
 	for _, account := range others {
-		log.Warn("clients cannot reach the queues and messages of account " + account + ", because --compat serves " +
-			"only account " + m.Account + ". To reach them, start with --account " + account)
+		problem := fmt.Sprintf("clients cannot reach the queues and messages of account %s, because --compat serves "+
+			"only account %s. To reach them, start with --account %[1]s (CHASQUI_ACCOUNT)", account, m.Account)
+		if !isUsed {
+			return cli.Misconfigured("%s. To change the account, delete these queues first, or use an empty data "+
+				"directory", problem)
+		}
+		log.Warn(problem) // both accounts have been used, so no choice would reach all queues
 	}
+	return nil
 }
 
 // firstKeyCommand returns the arguments of the command for the first access key, or "" if none is needed. A single
