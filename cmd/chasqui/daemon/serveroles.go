@@ -57,7 +57,7 @@ func (m *allRoles) run() error {
 	m.process = p
 	p.tiebreaker = m.Tiebreaker
 	p.temporary = m.job != nil
-	if m.plan.State.HasNoPeers() {
+	if m.plan.State.HasOnlyCopy() {
 		p.clockFlags = &m.clockFlags
 	}
 	p.host.Log.Info("the machine is starting", "state", m.plan.State.String())
