@@ -22,7 +22,11 @@ func (c *Client) doLeaderless(ctx context.Context, call Call, slot uint16,
 	command.LowWater = 0
 	search := s.hostFinder.Search()
 	search.End = call.LeaderDeadline // when the search for a host gives up
-	response, err := c.callWithRetry(ctx, &search, slot, MethodExecute, call.encode(slot, command), attemptTimeout)
+	method := MethodExecute
+	if command.Kind == queue.KindSend && call.Admission == ToDeleted {
+		method = MethodSendToDeleted
+	}
+	response, err := c.callWithRetry(ctx, &search, slot, method, call.encode(slot, command), attemptTimeout)
 	if err != nil {
 		return nil, err
 	}

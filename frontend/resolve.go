@@ -56,6 +56,9 @@ func (s *Server) partitionsFor(state *requestState, record *catalog.Queue) *part
 		caller.Admission = backend.Overdraw
 		caller.PerSecond = 0
 	}
+	if record.RestoreMs > 0 { // a topic's send to a deleted queue
+		caller.Admission = backend.ToDeleted
+	}
 	return s.partitions.For(caller, s.lookupsFor(state, record.Account).records)
 }
 

@@ -67,6 +67,16 @@ func (c *Client) RestorableQueues(ctx context.Context, account, prefix string) (
 	return *response, nil
 }
 
+// DeletedQueue returns the last record of the most recently deleted queue of a name, while it can be restored and no
+// other queue has the name. It needs feature.DeliveryToDeleted. Errors: ErrNoSuchQueue, ErrUnavailable.
+func (c *Client) DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error) {
+	q, err := c.callForQueue(ctx, MethodDeletedQueue, msgpack.Encode(&QueueKey{Account: account, Name: name}))
+	if err != nil {
+		return nil, fmt.Errorf("get deleted queue %s/%s: %w", account, name, err)
+	}
+	return q, nil
+}
+
 // DeletedResponse holds deleted queues, sorted by name.
 type DeletedResponse []DeletedQueue
 

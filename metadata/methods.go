@@ -25,6 +25,8 @@ const (
 	// MethodRecentQueue is MethodGetQueue without the Raft log entry that makes the read linearizable. Its response may be
 	// two seconds old.
 	MethodRecentQueue rpc.Method = 46
+	// MethodDeletedQueue is MethodGetQueue for the most recently deleted queue of a name, while it can be restored.
+	MethodDeletedQueue rpc.Method = 47
 	// MethodLocateQueue finds a queue, even a deleted one, by its ID: LocateQueueRequest -> QueueLocation. Leader only.
 	MethodLocateQueue rpc.Method = 38
 

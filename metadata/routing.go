@@ -49,7 +49,7 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, allSh
 			return 0, false, err
 		}
 		shard = ring.Route(request.After.Account, request.After.Name)
-	case MethodGetQueue, MethodRecentQueue:
+	case MethodGetQueue, MethodRecentQueue, MethodDeletedQueue:
 		var key QueueKey
 		if err := msgpack.Decode(body, &key); err != nil {
 			return 0, false, err

@@ -114,6 +114,17 @@ func (p *Plan) AdmitsAll(g Group) bool {
 	return p.add == nil && p.disk == nil && len(g.Low) == 0
 }
 
+// HasSpare reports whether there is space for messages that will probably never be needed. That is so while messages
+// use less than half of this host's memory and disk, and no peer reports a shortage.
+func (p *Plan) HasSpare() bool {
+	for _, r := range p.facts.Peers {
+		if r.Short() || len(r.Near) > 0 {
+			return false
+		}
+	}
+	return !p.Short() && p.facts.Stored < p.facts.Disk.Headroom
+}
+
 // Admit returns why a command of the given kind must not add bytes to a queue, or "" if it may.
 func (p *Plan) Admit(kind Kind, queueID uint64, bytes int64, g Group) Refusal {
 	rules := kind.Rules()

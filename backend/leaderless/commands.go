@@ -176,7 +176,8 @@ func (m *Member) execute(t *task, forwarded bool) error {
 		t.result.Code = queue.QueueDropped
 	case s.version == 0 || c.SettingsVersion > s.version:
 		t.result.Code = queue.NeedSettings
-	case s.dropAtMs != 0:
+	case s.dropAtMs != 0 && (c.Kind != queue.KindSend || c.SettingsVersion != s.version):
+		// only a topic sends with the version of the deletion; see backend/queue/drop.go
 		t.result.Code = queue.QueueDropped
 	case c.SettingsVersion < s.version:
 		t.result.Code = queue.StaleSettings

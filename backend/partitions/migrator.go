@@ -38,17 +38,16 @@ func (m *Migrator) Locate(ctx context.Context, id queue.PartitionID, account,
 	record := *found.Queue // a copy, so that the settings can say at which version of the catalog they were read
 	record.AsOf = found.AsOf
 	location.Slot = record.Slots[id.Partition]
-	if record.RestoreMs > 0 { // the queue is deleted, but can still be restored
-		location.Configure = dropCommand(&record)
-	} else {
-		location.Configure = configureCommand(&record)
-	}
+	location.Configure = configureCommand(&record)
 	location.Configure.Partition = id
 	return location, nil
 }
 
-// configureCommand returns the command that tells a partition its queue's settings.
+// configureCommand returns the command that tells a partition its queue's settings, or that the queue is deleted.
 func configureCommand(record *catalog.Queue) *queue.Command {
+	if record.RestoreMs > 0 { // the queue is deleted, but can still be restored
+		return dropCommand(record)
+	}
 	return &queue.Command{Kind: queue.KindConfigure, Settings: SettingsOf(record)}
 }
 

@@ -1,5 +1,7 @@
 package queue
 
+import "chasqui/node/level/feature"
+
 // This file deletes the partitions of a deleted queue. The queue can be restored for some time. So its partitions are
 // soft-deleted first, and dropped (removed for good) later:
 //
@@ -17,6 +19,9 @@ package queue
 //
 // Retention continues while a partition is soft-deleted. Messages that were already moving to another queue, such as
 // the dead-letter queue, complete their moves, unless the target is deleted too. A running move task fails.
+//
+// A soft-deleted partition still accepts sends that have exactly the deletion's version. Only topics send these, so
+// that a restored queue has everything that was published meanwhile.
 
 // SoftDelete is the optional payload of KindDrop. It keeps the partition's data for some time, so that the queue can be
 // restored.
@@ -69,6 +74,11 @@ func (s *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 
 // softDeleted reports whether the partition's queue is deleted, but can still be restored.
 func (p *partition) softDeleted() bool { return p.dropAtMs != 0 }
+
+// acceptsWhileDeleted reports whether c is the send of a topic that knows of the partition's deletion.
+func (p *partition) acceptsWhileDeleted(c *Command) bool {
+	return p.level >= feature.DeliveryToDeleted && c.Kind == KindSend && c.SettingsVersion == p.settings.Version
+}
 
 // dropIfDue drops partition id if it is soft-deleted and can no longer be restored.
 func (s *State) dropIfDue(id PartitionID) {

@@ -81,7 +81,7 @@ func (p *partition) rejectCode(c *Command) Code {
 	switch {
 	case c.SettingsVersion > p.settings.Version:
 		return NeedSettings
-	case p.softDeleted():
+	case p.softDeleted() && !p.acceptsWhileDeleted(c):
 		return QueueDropped
 	case c.SettingsVersion < p.settings.Version:
 		return StaleSettings

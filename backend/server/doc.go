@@ -18,6 +18,7 @@
 // the Raft log, and replicas.go starts, stops and deletes replicas as the topology demands.
 //
 // Before a command enters the log, it passes capacity.go (memory and disk), caps.go, overdraft.go and ratelimit.go.
+// deleted.go limits what topics send to deleted queues.
 // shortage.go and warnings.go tell other hosts and operators when resources are short. bodies.go reads message bodies
 // from disk, leaderless.go serves queues without Raft, and versions.go tracks the catalog's version. inspect.go,
 // activity.go, consumers.go, metrics.go and problems.go serve operators.

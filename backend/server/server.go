@@ -151,6 +151,7 @@ func (s *Server) registerHandlers(server *rpc.Server) {
 	server.HandleInline(backend.MethodExecute, s.execute)
 	server.HandleInline(backend.MethodOverdraw, s.sendOnLeader(s.overdraw))
 	server.HandleInline(backend.MethodCheckSpace, s.sendOnLeader(s.checkSpace))
+	server.Handle(backend.MethodSendToDeleted, s.sendToDeleted)
 	server.HandleInline(backend.MethodWait, s.wait)
 	server.Handle(backend.MethodStats, s.stats)
 	server.Handle(backend.MethodHistory, s.history)

@@ -36,17 +36,21 @@ var drills = map[string]func(*drill){
 	"messages-fail":            messagesFail(""),
 	"messages-fail leaderless": messagesFail("-a ChasquiReplication=leaderless"),
 
-	"cap-reached":        capReached,
-	"client-denied":      clientDenied,
-	"client-key-refused": keyDeleted,
-	"client-throttled":   clientThrottled,
-	"client-refused":     queueMissing,
-	"issuer-unreadable":  issuerUntrusted,
-	"push-stopped":       pushStopped,
-	"source-fails":       sourceFails,
-	"topic-lost":         subscriberRefuses("", "topic set-subscription", "news q --dead-letter dead"),
-	"topic-refused":      subscriberRefuses("--dead-letter dead", "topic unsubscribe", "news q"),
-	"secret-lost":        secretLost,
+	"cap-reached":                   capReached,
+	"client-denied":                 clientDenied,
+	"client-key-refused":            keyDeleted,
+	"client-throttled":              clientThrottled,
+	"client-refused":                queueMissing,
+	"issuer-unreadable":             issuerUntrusted,
+	"push-stopped":                  pushStopped,
+	"source-fails":                  sourceFails,
+	"topic-lost":                    subscriberRefuses("", "topic set-subscription", "news q --dead-letter dead"),
+	"topic-refused":                 subscriberRefuses("--dead-letter dead", "topic unsubscribe", "news q"),
+	"subscriber-deleted":            subscriberDeleted("q", "", "", ""),
+	"subscriber-deleted fifo":       subscriberDeleted("q.fifo", "", byContent, "--group g"),
+	"subscriber-deleted leaderless": subscriberDeleted("q", "-a ChasquiReplication=leaderless", "", ""),
+	"subscriber-deleted once":       subscriberDeleted("q", "-a ChasquiDelivery=atMostOnce", "", ""),
+	"secret-lost":                   secretLost,
 
 	"sends-deduplicated":       oneDeduplicationID("queue create", "msg send"),
 	"sends-deduplicated topic": oneDeduplicationID("topic create", "topic publish"),
@@ -86,8 +90,10 @@ var drills = map[string]func(*drill){
 	"cells-full":            cellsFull,
 }
 
-// shortDrills are the drills that -short runs: one each about messages, limits, clients, certificates and backups.
-var shortDrills = []string{"message-stuck", "cap-reached", "client-denied", "certificate-ends", "backup-fails"}
+// shortDrills are the drills that -short runs: one each about messages, limits, clients, certificates, backups
+// and topics.
+var shortDrills = []string{"message-stuck", "cap-reached", "client-denied", "certificate-ends", "backup-fails",
+	"subscriber-deleted"}
 
 // drilledWithProcesses has the drills that are tests of their own.
 var drilledWithProcesses = map[health.Code]func(*testing.T){

@@ -96,6 +96,19 @@ func (w *World) GetQueue(_ context.Context, account, name string) (*catalog.Queu
 	return record, nil
 }
 
+func (w *World) DeletedQueue(_ context.Context, account, name string) (*catalog.Queue, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	if w.Unreachable {
+		return nil, metadata.ErrUnavailable
+	}
+	record, ok := w.Catalog.DeletedQueue(account, name)
+	if !ok {
+		return nil, metadata.ErrNoSuchQueue
+	}
+	return record, nil
+}
+
 func (w *World) IdentityChanges(_ context.Context, after uint64) ([]*catalog.Identity, bool, error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()

@@ -180,6 +180,18 @@ func (c *Catalog) checkRestorable(t *Tombstone) *Result {
 	return nil
 }
 
+// DeletedQueue returns a copy of the last record of the queue that RestoreQueue would restore under a name. ok is false
+// if there is none, or if another queue has the name.
+func (c *Catalog) DeletedQueue(account, name string) (record *Queue, ok bool) {
+	t := c.lastDeleted(account, name)
+	if _, exists := c.Queue(account, name); exists || t == nil || !t.isRestorable(c.nowMs) {
+		return nil, false
+	}
+	last := *t.Queue
+	last.AsOf = c.LastVersion()
+	return &last, true
+}
+
 // lastDeleted returns the tombstone of the most recently deleted queue with this name, or nil.
 func (c *Catalog) lastDeleted(account, name string) (last *Tombstone) {
 	end := &Tombstone{Queue: &Queue{Account: account, Name: name, ID: math.MaxUint64, Version: math.MaxUint64}}

@@ -247,7 +247,8 @@ func TestServerRefusesWhatClientsMayNot(t *testing.T) {
 		metadata.MethodGetQueue:   {nil, {0x93}},
 		metadata.MethodListQueues: {nil, {0xff}}, metadata.MethodListSources: {nil, {0xff}}, metadata.MethodListDeleted: {nil,
 			{0xff}}, metadata.MethodListPushed: {nil, {0xff}},
-		metadata.MethodHeartbeat: {nil, msgpack.Encode(&metadata.HeartbeatInfo{})},
+		metadata.MethodHeartbeat:    {nil, msgpack.Encode(&metadata.HeartbeatInfo{})},
+		metadata.MethodDeletedQueue: {nil, {0x93}},
 	} {
 		for _, body := range bodies {
 			_, err := c.servers[0].answer(t.Context(), method, body)

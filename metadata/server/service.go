@@ -74,6 +74,20 @@ func (cs *catalogService) recentQueue(ctx context.Context, key *metadata.QueueKe
 	return cs.lookUp(key)
 }
 
+// deletedQueue returns the last record of a deleted queue that can be restored, or a result with the code NoSuchQueue.
+func (cs *catalogService) deletedQueue(ctx context.Context, key *metadata.QueueKey) (*catalog.Result, error) {
+	result := &catalog.Result{Code: catalog.NoSuchQueue}
+	err := cs.read(ctx, func(c *catalog.Catalog) {
+		if record, ok := c.DeletedQueue(key.Account, key.Name); ok {
+			result = &catalog.Result{Queue: record}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
 // lookUp returns a queue's record from this host's catalog, or a result with the code NoSuchQueue.
 func (cs *catalogService) lookUp(key *metadata.QueueKey) (*catalog.Result, error) {
 	result := &catalog.Result{Code: catalog.NoSuchQueue}

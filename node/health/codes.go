@@ -147,6 +147,9 @@ const (
 	// dead-letter queue. The notice appears and ends like delivery-fails. A failed move task is shown for an hour, or
 	// until the next one begins.
 	DeliveryWaits Code = "delivery-waits"
+	// SubscriberDeleted: a topic delivers to a deleted queue that can still be restored. The subject is the subscription.
+	// The notice ends a minute after the last such message.
+	SubscriberDeleted Code = "subscriber-deleted"
 	// SubscriptionFull: a topic rejects publishes, because it cannot store more messages for a subscription. The subject
 	// is the subscription. The notice appears at the first rejection, and ends 10 s after the last.
 	SubscriptionFull Code = "subscription-full"
@@ -424,6 +427,8 @@ var kinds = map[Code]kind{
 	// An election ends sooner.
 	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Fix the cause named above. The messages are then delivered, unless they have expired."},
+	SubscriberDeleted: {severity: Notice, category: CategoryDelivery,
+		remedy: "If the queue is no longer needed, end its subscription with chasqui topic unsubscribe."},
 	SubscriptionFull: {severity: Notice, category: CategoryDelivery,
 		remedy: "Start this subscriber's consumers, or repair its server. If it is no longer needed, " +
 			"delete its subscription, which discards its pending messages."},

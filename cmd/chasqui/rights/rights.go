@@ -38,6 +38,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodGetQueue:        {"metadata_get_queue", metadataHost},
 	metadata.MethodListQueues:      {"metadata_list_queues", metadataHost},
 	metadata.MethodListSources:     {"metadata_list_sources", metadataHost},
+	metadata.MethodDeletedQueue:    {"metadata_deleted_queue", metadataHost},
 	metadata.MethodListDeleted:     {"metadata_list_deleted", metadataHost},
 	metadata.MethodRecentQueue:     {"metadata_recent_queue", metadataHost},
 	metadata.MethodListPushed:      {"metadata_list_pushed", metadataHost},
@@ -61,8 +62,9 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodRouted:          {"metadata_routed", metadataHost},
 	metadata.MethodShards:          {"metadata_shards", metadataHost},
 
-	backend.MethodOverdraw:   {"backend_overdraw", backendHost},
-	backend.MethodCheckSpace: {"backend_check_room", backendHost},
+	backend.MethodSendToDeleted: {"backend_send_to_deleted", backendHost},
+	backend.MethodOverdraw:      {"backend_overdraw", backendHost},
+	backend.MethodCheckSpace:    {"backend_check_room", backendHost},
 
 	backend.MethodExecute: {"backend_execute", backendHost},
 	backend.MethodWait:    {"backend_wait", backendHost},
@@ -164,6 +166,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodRouted:          {metadataHost, frontendHost, backendHost, operator},
 	metadata.MethodShards:          {metadataHost},
 	metadata.MethodListSources:     {frontendHost, operator},
+	metadata.MethodDeletedQueue:    {frontendHost},
 	metadata.MethodListDeleted:     {frontendHost, operator},
 	metadata.MethodRecentQueue:     {frontendHost, backendHost, operator},
 	metadata.MethodListPushed:      {frontendHost},
@@ -185,8 +188,9 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodListHosts: {operator},
 	metadata.MethodGiveUp:    {operator},
 
-	backend.MethodOverdraw:   {frontendHost},
-	backend.MethodCheckSpace: {frontendHost},
+	backend.MethodSendToDeleted: {frontendHost},
+	backend.MethodOverdraw:      {frontendHost},
+	backend.MethodCheckSpace:    {frontendHost},
 
 	backend.MethodExecute: {frontendHost, backendHost, operator},
 	backend.MethodWait:    {frontendHost},

@@ -47,10 +47,17 @@ func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 // limits apply as for any send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
 // reason describes the last failure, and is "" if all messages were stored.
 func (s *Service) deliver(
-	ctx context.Context, source sns.ARN, to queue.Target, messages []protocol.OutgoingMessage,
+	ctx context.Context, source sns.ARN, to queue.Target, p promise, messages []protocol.OutgoingMessage,
 ) (outcomes []deliveryOutcome, reason string) {
 	var failed []protocol.FailedEntry
-	record, err := s.authorizedQueue(ctx, source, to)
+	var err error
+	record, send := p.deleted, s.sendToDeleted
+	if record != nil {
+		err = s.authorizeDeleted(source, record)
+	} else {
+		record, err = s.authorizedQueue(ctx, source, to)
+		send = s.queues.Send
+	}
 	sent := err == nil
 	if sent {
 		if !record.FIFO && record.Attributes.Delivery != catalog.DeliverExactlyOnce {
@@ -58,7 +65,7 @@ func (s *Service) deliver(
 				messages[i].DeduplicationID, messages[i].DedupScope = protocol.Optional[string]{}, ""
 			}
 		}
-		failed, err = s.queues.Send(ctx, record, messages)
+		failed, err = send(ctx, record, messages)
 	}
 	for i := range messages {
 		if err != nil {
@@ -71,6 +78,17 @@ func (s *Service) deliver(
 		outcomes[at], reason = outcomeOf(&failed[i].Fault), "queue "+to.Name+" responded: "+failed[i].Fault.Message
 		if !sent && outcomes[at] == outcomeUnknown { // only the lookup has timed out
 			outcomes[at] = outcomeFailed
+		}
+	}
+	missing := slices.ContainsFunc(failed, func(entry protocol.FailedEntry) bool {
+		return entry.Fault.Type == apierror.QueueDoesNotExist.Type
+	})
+	if missing && p.outlivesDeletion && s.mayBeRestored(ctx, to) {
+		// The queue was deleted after the promise was read. The next attempt sends to the deleted queue.
+		for i, outcome := range outcomes {
+			if outcome == outcomeRejected {
+				outcomes[i] = outcomeFailed
+			}
 		}
 	}
 	if err != nil && !slices.Contains(outcomes, outcomeRejected) { // operators need the internal cause

@@ -134,9 +134,14 @@ func (s *Service) sendOrEnqueue(
 	left := messages
 	quick, cancel := context.WithTimeout(ctx, directSendTimeout)
 	defer cancel()
-	if sub.settings[subscriptionProtocol] == protocolSQS && s.promiseOf(quick, sub.queue()).allowsDirectSend() {
+	isQueue := sub.settings[subscriptionProtocol] == protocolSQS
+	var p promise
+	if isQueue {
+		p = s.subscriberPromise(quick, sub)
+	}
+	if isQueue && p.allowsDirectSend() {
 		left = nil
-		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), messages)
+		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), p, messages)
 		for i, outcome := range outcomes {
 			if outcome.retryable() || outcome == outcomeRejected && sub.settings[subscriptionDeadLetter] != "" {
 				left = append(left, messages[i])
@@ -176,13 +181,16 @@ func (s *Service) enqueue(
 
 // sendToQueue sends messages to the subscriber's queue or to the dead-letter queue. reason describes the last failure.
 func (s *Service) sendToQueue(
-	ctx context.Context, sub *subscription, to queue.Target, messages []*published,
+	ctx context.Context, sub *subscription, to queue.Target, p promise, messages []*published,
 ) (outcomes []deliveryOutcome, reason string) {
 	outcomes = make([]deliveryOutcome, len(messages))
 	var entries []protocol.OutgoingMessage
 	size := 0
 	flush := func(through int) {
-		given, why := s.deliver(ctx, sub.arn.OfTopic(), to, entries)
+		given, why := s.deliver(ctx, sub.arn.OfTopic(), to, p, entries)
+		if p.deleted != nil && slices.Contains(given, outcomeDelivered) {
+			s.noteDeleted(sub, p.deleted)
+		}
 		for i, outcome := range given {
 			index := through - len(entries) + i
 			outcomes[index] = outcome
@@ -315,7 +323,7 @@ func (s *Service) sendConfirmation(ctx context.Context, sub *subscription, m *pu
 	if strings.HasSuffix(sub.queue().Name, fifoSuffix) {
 		asked.GroupID = protocol.Some(m.id)
 	}
-	outcomes, reason := s.deliver(ctx, sub.arn.OfTopic(), sub.queue(), []protocol.OutgoingMessage{asked})
+	outcomes, reason := s.deliver(ctx, sub.arn.OfTopic(), sub.queue(), promise{}, []protocol.OutgoingMessage{asked})
 	if outcomes[0].retryable() {
 		return unavailableError(reason)
 	}
@@ -403,7 +411,8 @@ func (s *Service) deadLetters(
 		s.countFailed(sub, len(messages), "", reason)
 		return fates
 	}
-	p := s.promiseOf(ctx, target)
+	const includeDeleted = true
+	p := s.promiseOf(ctx, target, includeDeleted)
 	if p.atMostOnce {
 		for i, m := range messages {
 			fates[i].DeadLetter = &onceLetter{Service: s, sub: sub, m: m, to: target, promise: p, reason: reason,

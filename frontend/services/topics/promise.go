@@ -30,10 +30,19 @@ const (
 type promise struct {
 	atMostOnce, deduplicates bool
 	err                      error
+	// outlivesDeletion says that the queue exists, and would still get the messages if it were deleted.
+	outlivesDeletion bool
+	// deleted is the last record of the queue, if the queue is deleted but still gets messages (deleted.go).
+	deleted *catalog.Queue
 }
 
-func (s *Service) promiseOf(ctx context.Context, to queue.Target) promise {
+func (s *Service) promiseOf(ctx context.Context, to queue.Target, includeDeleted bool) promise {
 	record, err := s.records.Queue(ctx, to.Account, to.Name)
+	var deleted *catalog.Queue
+	if includeDeleted && errors.Is(err, metadata.ErrNoSuchQueue) {
+		deleted, err = s.findDeleted(ctx, to)
+		record = deleted
+	}
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
 		return promise{}
@@ -41,8 +50,10 @@ func (s *Service) promiseOf(ctx context.Context, to queue.Target) promise {
 		return promise{err: err}
 	}
 	return promise{
-		atMostOnce:   record.Attributes.Delivery == catalog.DeliverAtMostOnce,
-		deduplicates: record.FIFO || record.Attributes.Delivery == catalog.DeliverExactlyOnce,
+		atMostOnce:       record.Attributes.Delivery == catalog.DeliverAtMostOnce,
+		deduplicates:     record.FIFO || record.Attributes.Delivery == catalog.DeliverExactlyOnce,
+		outlivesDeletion: includeDeleted && deleted == nil,
+		deleted:          deleted,
 	}
 }
 
@@ -66,7 +77,7 @@ func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*
 		return nil
 	}
 	to := sub.queue()
-	p := s.promiseOf(ctx, to)
+	p := s.subscriberPromise(ctx, sub)
 	sent := slices.DeleteFunc(slices.Clone(messages), func(m *published) bool { return s.wouldRepeat(p, m) })
 	given, failure := s.sendIfKnown(ctx, sub, to, p, sent)
 	// A held message must not overtake a message of its group that goes back.
@@ -107,7 +118,7 @@ func (s *Service) sendIfKnown(
 	if p.err != nil {
 		return slices.Repeat([]deliveryOutcome{outcomeFailed}, len(messages)), "queue " + to.Name + ": " + p.err.Error()
 	}
-	return s.sendToQueue(ctx, sub, to, messages)
+	return s.sendToQueue(ctx, sub, to, p, messages)
 }
 
 // onceLetter implements push.DeadLetter. The receive count cannot record the doubt about a dead letter, because it
@@ -133,7 +144,7 @@ func (b *onceLetter) Try(ctx context.Context) error {
 	if b.m.err != nil { // the signature may succeed this time
 		b.m.once, b.m.err = sync.Once{}, nil
 	}
-	outcomes, refusal := b.sendToQueue(ctx, b.sub, b.to, []*published{b.m})
+	outcomes, refusal := b.sendToQueue(ctx, b.sub, b.to, b.promise, []*published{b.m})
 	switch outcome := outcomes[0]; {
 	case outcome == outcomeDelivered:
 		b.countFailed(b.sub, 1, b.to.Name, b.reason)

@@ -36,6 +36,8 @@ type Subscriptions interface {
 	Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error)
 	// SubscriptionsTo leaves out the subscriptions that deliver to other endpoints. It needs feature.EndpointLookups.
 	SubscriptionsTo(ctx context.Context, account, topic, endpoint string) ([]*catalog.Queue, error)
+	// DeletedQueue returns the last record of a deleted queue that can be restored. It needs feature.DeliveryToDeleted.
+	DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 }
 
 // Service answers the actions of SNS, and gives messages to subscribers. Its methods may be called concurrently.
@@ -57,6 +59,8 @@ type Service struct {
 	undelivered *undelivered
 	// full has the subscriptions that have refused messages, and namedFull the ones that are problems; see full.go.
 	full, namedFull *recentSet
+	// namedDeleted has the subscriptions whose deleted queues are notices; see deleted.go.
+	namedDeleted *recentSet
 }
 
 // New returns a Service that runs its tasks in the frontend's task group.
@@ -66,6 +70,7 @@ func New(f *extension.Frontend, config Config, subscriptions Subscriptions) *Ser
 		queues: f.Queues("chasqui, which delivers the messages of topics"), subscriptions: subscriptions,
 		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(f.Host),
 		full: newRecentSet(fullKeep, fullMax), namedFull: newRecentSet(fullNoticeKeep, fullNamedMax),
+		namedDeleted: newRecentSet(deletedNoticeKeep, deletedNamedMax),
 	}
 	s.api = s.newAPI()
 	return s

@@ -243,6 +243,8 @@ const (
 const (
 	// ClockJumps postpones the expiry of messages after the replicated time has jumped ahead.
 	ClockJumps = 13
+	// DeliveryToDeleted lets topics deliver to a deleted queue for as long as it can be restored.
+	DeliveryToDeleted = 13
 	// ScheduleOwners lets only the user or role that has created a schedule replace it.
 	ScheduleOwners = 13
 	// SealedPasswords encrypts the passwords of HTTPS subscribers. Earlier frontends would send no password.
