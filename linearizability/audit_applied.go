@@ -63,6 +63,7 @@ type appliedCommand struct {
 	migration appliedMigration // "migrate", "bring"
 	next      appliedNextTime  // "schedule"
 	fetch     appliedFetch     // "fetch"
+	gapMs     int64            // "open-gap", "shorten-gap"
 	pause     struct {         // "withhold": a backup pauses moves between queues
 		backup uint64
 		forMs  int64

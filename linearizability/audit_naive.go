@@ -24,6 +24,7 @@ import (
 // like a Kafka topic. A partition migrates when it moves to another slot.
 type naiveSlot struct {
 	pause      naivePause
+	gap        naiveGap // a new partition starts with it
 	nowMs      int64
 	partitions map[string]*naivePartition
 	dropped    map[string]bool
@@ -57,6 +58,7 @@ type naivePartition struct {
 
 	dropAtMs    int64 // when a deleted queue stops being restorable; 0 if it is not deleted
 	timeMs      int64 // the partition's clock, which can be ahead of the slot's after a migration
+	gap         naiveGap
 	lastSeq     uint64
 	messages    []*naiveMsg // in order of seq
 	recentSends []naiveSend // for deduplication
@@ -278,6 +280,8 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 		// These pause moves for a backup, count billable requests, and skip sequence numbers after a disaster. The model
 		// of a partition does not change.
 		return nil
+	case "open-gap", "shorten-gap":
+		return s.changeGaps(c)
 	case "migrate":
 		return s.migrate(c)
 	case "bring":
@@ -366,7 +370,8 @@ func (s *naiveSlot) executeOn(p *naivePartition, c *appliedCommand) error {
 	// All other commands come from clients, and must have the partition's version of the settings.
 	case c.version > p.version:
 		return want(c.code, "need-settings")
-	case p.isSoftDeleted():
+	case p.isSoftDeleted() && (c.kind != "send" || c.version != p.version):
+		// Only a topic sends with the version of the deletion, and the queue keeps its messages for a restore.
 		return want(c.code, "queue-dropped")
 	case c.version < p.version:
 		return want(c.code, "stale-settings")
@@ -422,7 +427,7 @@ func (s *naiveSlot) executeRequest(p *naivePartition, c *appliedCommand) error {
 
 func (s *naiveSlot) newPartition(c *appliedCommand) *naivePartition {
 	p := &naivePartition{fifo: c.settings.fifo, ofTopic: c.settings.ofTopic, lastMoveByOrigin: map[string]uint64{},
-		plainIDs: map[string]int64{}, otherIDs: map[string]int64{}}
+		plainIDs: map[string]int64{}, otherIDs: map[string]int64{}, gap: s.gap}
 	s.partitions[c.partition] = p
 	s.attachLog(p, c)
 	return p
@@ -529,7 +534,7 @@ func (p *naivePartition) advanceTime(nowMs int64) {
 		if m.spilled && m.isDeferred() {
 			return false // a spilled message with a long delay: its retention has not begun
 		}
-		return p.retentionMs > 0 && p.retentionStartMs(m)+p.retentionMs <= nowMs
+		return p.retentionMs > 0 && p.gap.ageMs(p.retentionStartMs(m), nowMs) >= p.retentionMs
 	})
 	p.recentSends = slices.DeleteFunc(p.recentSends, func(s naiveSend) bool { return s.atMs+naiveDedupMs <= nowMs })
 	p.attempts = slices.DeleteFunc(p.attempts, func(a naiveAttempt) bool { return a.atMs+naiveDedupMs <= nowMs })

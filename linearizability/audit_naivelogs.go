@@ -78,7 +78,7 @@ func (p *naivePartition) load(nowMs int64, from, to int) error {
 			to, len(p.log.sent), p.next)
 	}
 	for _, m := range p.log.sent[p.next:from] {
-		if m.sentMs >= p.skipBeforeMs && m.sentMs+p.log.retentionMs > nowMs {
+		if m.sentMs >= p.skipBeforeMs && p.gap.ageMs(m.sentMs, nowMs) < p.log.retentionMs {
 			return fmt.Errorf("%s was left out when messages from %d on were opened", m.id, from)
 		}
 	}

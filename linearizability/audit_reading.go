@@ -148,6 +148,8 @@ func (c *appliedCommand) readRequiredInput(r *appliedReader, entries [][]string)
 		r.requireEnd(r.scanOptional(rest, "goesOn", &c.task.skipsOrphans))
 	case "withhold":
 		r.scanAll(first, "backup", &c.pause.backup, "forMs", &c.pause.forMs)
+	case "open-gap", "shorten-gap":
+		r.scanAll(first, "lengthMs", &c.gapMs)
 	case "seek":
 		r.scanAll(first, "toMs", &c.seek.toMs, "version", &c.seek.version)
 	case "migrate":

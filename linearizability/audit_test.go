@@ -346,6 +346,40 @@ func TestNaiveQueueKnowsDeletions(t *testing.T) {
 	})
 }
 
+func TestNaiveQueueKnowsSendsToADeletedQueue(t *testing.T) {
+	requireAudited(t, []string{
+		0: "1 drop/7/0/0/0/0/0/2:0:1000000:0:at-least-once:0:0:5000/ok/",
+		1: "2 send/7/0/0/0/0/1/aa:::0/queue-dropped/",
+		2: "3 send/7/0/0/0/0/2/bb:::0/ok/bb:1:0:ok",
+		3: "4 receive/7/0/0/0/0/2/10:0:/queue-dropped/",
+		4: "5 configure/7/0/0/0/0/0/3:0:1000000:0:at-least-once:0:0/ok/",
+		5: "6 receive/7/0/0/0/0/3/10:0:/ok/bb:1:1",
+	}, map[string]struct {
+		index    int
+		commands string
+	}{
+		"a client's send is accepted": {1, "send/7/0/0/0/0/1/aa:::0/ok/aa:1:0:ok"},
+		"received while deleted":      {3, "receive/7/0/0/0/0/2/10:0:/ok/bb:1:1"},
+		"restored without message":    {5, "receive/7/0/0/0/0/3/10:0:/ok/"},
+	})
+}
+
+func TestNaiveQueueKnowsJumpsOfTheClock(t *testing.T) {
+	requireAudited(t, []string{
+		0: "1 configure/7/0/0/0/0/0/1:0:5000000:0:at-least-once:0:0/ok/",
+		1: "2 send/7/0/0/0/0/1/aa:::0/ok/aa:1:0:ok",
+		2: "10000002 open-gap/0/0/0/0/0/0/10000000/ok/",
+		3: "13600001 shorten-gap/0/0/0/0/0/0/0/ok/;receive/7/0/0/0/0/1/10:0:/ok/aa:1:1",
+		4: "13600002 shorten-gap/0/0/0/0/0/0/0/ok/;receive/7/0/0/0/0/1/10:0:/ok/",
+	}, map[string]struct {
+		index    int
+		commands string
+	}{
+		"expired within the hour": {3, "receive/7/0/0/0/0/1/10:0:/ok/"},
+		"kept after the hour":     {4, "shorten-gap/0/0/0/0/0/0/0/ok/;receive/7/0/0/0/0/1/10:0:/ok/aa:1:2"},
+	})
+}
+
 // Source 7 is a queue whose messages move to 9 after one receive, and which tasks of 9 move back.
 func TestNaiveQueueKnowsMoves(t *testing.T) {
 	type wrong = struct {
