@@ -106,7 +106,7 @@ func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 func drawnByList(t *testing.T, script, array string) (versions, features []string) {
 	text, err := os.ReadFile("../../" + script)
 	require.NoError(t, err)
-	found := regexp.MustCompile(`(?m)^` + array + `=\(([\d ]+)\)`).FindStringSubmatch(string(text))
+	found := regexp.MustCompile(`(?m)^` + array + `=\(([\d\s]+)\)`).FindStringSubmatch(string(text))
 	require.NotNil(t, found, "%s has no array %s", script, array)
 	for _, word := range strings.Fields(found[1]) {
 		seed, err := strconv.ParseUint(word, 10, 64)
