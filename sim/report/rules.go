@@ -136,7 +136,9 @@ var ruleWords = map[string]string{
 	"stolen-key":        "The key of a host must not authorize actions that are reserved for operators.",
 	"used-token":        "A join token must admit only one host.",
 	"revoked-key":       "The cluster must reject a host key soon after it is revoked.",
-	"queues-listed":     "After the faults end, ListQueues must return every queue that no client has deleted.",
+	"clock-returns": "A single machine whose clock jumps ahead and returns must lose no message, " +
+		"and must report a time that stays ahead.",
+	"queues-listed": "After the faults end, ListQueues must return every queue that no client has deleted.",
 
 	"memory-bounded":    "No backlog may push a host far above its memory limit.",
 	"small-queues-work": "Small queues must accept and deliver messages, whatever backlog other queues have.",

@@ -17,6 +17,8 @@ const (
 	growthPhase = 26 * time.Second
 	// abandonedWithin is shorter than the time for which newcomers must keep up before they vote.
 	abandonedWithin = 8 * time.Second
+	// wrongClock names the workload that ends the seeds in which the machine stays alone.
+	wrongClock = "wrong-clock"
 )
 
 // aloneFeatures are the features of clusters and operators that a seed with one machine keeps.
@@ -69,6 +71,8 @@ func drawAlone(seed uint64) *Scenario {
 			growth.Arg = d.between(time.Second, abandonedWithin).Milliseconds()
 		}
 		d.Faults = append(d.Faults, growth)
+	} else if !d.HasEnding() {
+		d.Workloads = append(d.Workloads, wrongClock)
 	}
 	d.Topology.Consoles, d.Recovery = max(1, d.consoles()), d.recoveryBound()
 	return d.sharpen(small)

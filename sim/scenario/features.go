@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -179,4 +180,9 @@ var features = []feature{
 
 	// Workloads of one file. The manual's example has no chance, so only a scenario that names it runs it.
 	namedWorkload(feature{name: "queue-list", about: "a client lists the queues"}),
+	namedWorkload(feature{name: wrongClock, about: "in the end, the clock of a single machine jumps ahead and returns",
+		needs: "a single machine that does not grow, and a console",
+		fits: func(s *Scenario) bool {
+			return s.Topology.Alone() && s.Topology.Consoles > 0 && !slices.Contains(s.Kinds(), Growth)
+		}}),
 }

@@ -187,6 +187,10 @@ var besidesFaults = map[string]Scenario{
 		Topology: Topology{MaxMemory: 1, Consoles: 1}, FaultyPhase: time.Second,
 		Shortage: &Shortage{Stored: ShapeInFlight, Times: 4, Messages: 120, Resident: ShapeSchedules},
 	},
+	"single-wrong-clock": {
+		Topology:  Topology{Together: true, Metadata: 1, SpareMetadata: newcomers, SnapshotEntries: 100, Consoles: 1},
+		Workloads: []string{wrongClock},
+	},
 	"slots-added": {
 		Topology: Topology{SnapshotEntries: 100, OpenMessages: 16, MigrateEvery: time.Second, Cells: 2},
 		Workload: backlogs(),

@@ -19,7 +19,8 @@ import (
 //   - A message is not delivered before its delay or its visibility timeout ends, nor after its retention.
 //   - At all other times the message is delivered.
 //   - A deduplication ID is recognised for five minutes, and no longer.
-//   - A deleted queue can be restored for a day, with its messages, and no longer.
+//   - A deleted queue can be restored for a day, with its messages, and no longer. It then also has what its topic
+//     has published meanwhile.
 //   - A FIFO topic delivers no duplicate. A message whose subscriber keeps failing goes to the dead-letter queue in the
 //     last hour of 14 days.
 //   - A backlog on the disk keeps its young messages when its old ones expire.
@@ -52,6 +53,8 @@ type AgingOptions struct {
 	Leaderless bool
 	// KeyService says that the frontends have a key service, so that they cannot use a key of another name.
 	KeyService bool
+	// SpareMemory says that the hosts have enough memory to keep the messages of topics for a deleted queue.
+	SpareMemory bool
 	// Resident is how many messages of a partition stay in memory. If it is 0, no backlog is made.
 	Resident int
 	// Slack is how far the clocks of the service may be from the clock of Env.
@@ -145,6 +148,9 @@ func (a *Aging) Send() error {
 	}
 	if a.topic != nil {
 		a.publish(nil)
+	}
+	if a.topic != nil && a.Restore != nil && a.SpareMemory && a.random.IntN(2) == 0 {
+		a.publishToDeleted()
 	}
 	return a.failure
 }

@@ -12,6 +12,10 @@ const (
 	deadLetterAfter = retentionMax - time.Hour
 	// topicRetryMax is longer than such a message waits between two attempts.
 	topicRetryMax = 2 * time.Minute
+	// subscriberDeletedFor is long enough for a delivery, and for a late copy of the DeleteQueue request to arrive.
+	subscriberDeletedFor = 10 * time.Second
+	// fedQueue is the subscriber that works.
+	fedQueue = "aging-fed.fifo"
 )
 
 // agingTopic is the FIFO topic of an Aging. Its subscriptions are raw, and the client knows messages by their bodies.
@@ -49,8 +53,8 @@ func (a *Aging) startTopic() {
 		a.topicDo(nil, "Subscribe", append(entries(attributes), "TopicArn", a.topic.arn, "Protocol", "sqs",
 			"Endpoint", arn(queue))...)
 	}
-	a.topic.url = create("aging-fed.fifo", "")
-	subscribe("aging-fed.fifo", map[string]string{})
+	a.topic.url = create(fedQueue, "")
+	subscribe(fedQueue, map[string]string{})
 	if a.KeyService {
 		const failing, dead = "aging-failing.fifo", "aging-dead.fifo"
 		a.topic.dead = &agingQueue{name: dead, url: create(dead, ""), byBody: true}
@@ -59,8 +63,26 @@ func (a *Aging) startTopic() {
 	}
 }
 
-// publish publishes a message in a group of its own. first is the message whose deduplication ID it has, or nil.
+// publish publishes a message, and waits until the subscriber has it. first is as for startPublish.
 func (a *Aging) publish(first *agingMessage) {
+	if body := a.startPublish(first); body != "" {
+		a.awaitPublished(body)
+	}
+}
+
+// publishToDeleted publishes a message while the subscriber is deleted, and expects it after the restore.
+func (a *Aging) publishToDeleted() {
+	subscriber := &agingQueue{name: fedQueue, deleted: a.deleteQueue(a.topic.url)}
+	body := a.startPublish(nil)
+	a.Env.Sleep(subscriberDeletedFor)
+	if a.restore(subscriber) {
+		a.awaitPublished(body)
+	}
+}
+
+// startPublish publishes a message in a group of its own. first is the message whose deduplication ID it has, or nil.
+// It returns the body that subscribers will get, or "" if they get none.
+func (a *Aging) startPublish(first *agingMessage) string {
 	t, body, dedupID := a.topic, a.name(Canary+"aging-"), a.name("id-")
 	if first != nil {
 		dedupID = first.dedupID
@@ -69,14 +91,14 @@ func (a *Aging) publish(first *agingMessage) {
 	at, doubtful := a.topicDo(&answer, "Publish", "TopicArn", t.arn, "Message", body, "MessageGroupId", a.name("group-"),
 		"MessageDeduplicationId", dedupID)
 	if a.expect(len(answer.Message) == 1, "the response to a publish has no message ID"); a.failure != nil {
-		return
+		return ""
 	}
 	m := &agingMessage{id: answer.Message[0].MessageID, dedupID: dedupID, sent: at}
 	if first != nil && a.isRepeat(t.arn, first, m) {
 		if !doubtful { // an attempt without a response may arrive after the end of the deduplication
 			t.repeats = append(t.repeats, body)
 		}
-		return
+		return ""
 	}
 	t.published = append(t.published, m)
 	if t.dead != nil { // the topic may notice late that the message has expired, so the message has no latest time
@@ -84,7 +106,7 @@ func (a *Aging) publish(first *agingMessage) {
 			due:     span{at.from.Add(deadLetterAfter), at.to.Add(deadLetterAfter + topicRetryMax)},
 			expires: span{at.from.Add(retentionMax), at.to.Add(100 * AgingMax)}})
 	}
-	a.awaitPublished(body)
+	return body
 }
 
 // awaitPublished empties the queue of the subscriber that works, until a message has come.

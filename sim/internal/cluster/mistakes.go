@@ -54,6 +54,8 @@ var changes = map[string]Change{
 	"keyring renew":  {},
 	"keyring rewrap": {refusals: []string{"not all data keys are wrapped again"}}, // the key service fails
 
+	"keyring set-passphrase": {},
+
 	"host invite": {shortLived: true}, "host revoke": {}, "host remove": {},
 	"host drain": {shortLived: true}, "host undrain": {},
 	"cell add": {}, "cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},

@@ -202,6 +202,9 @@ func (c *Cluster) crashed(m *Member, how world.CrashKind) {
 	c.BootAfter(m, RestartAfter)
 }
 
+// followedJumpMax is the largest jump of its clock that a single machine follows.
+const followedJumpMax = 30 * 24 * time.Hour
+
 // damagedAtStart matches the last output of a host that must end with ExitDamaged, or its restarts would never end.
 var damagedAtStart = regexp.MustCompile(`error="start .*data is damaged or missing`)
 
@@ -228,6 +231,9 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		c.Tell([]*Member{m}, "operator", m.Spec.Name+" gets the newer version again")
 		c.Checked[RuleRefused]++
 		m.NextIsOther = !m.RanOther
+	case (end.Code == ExitError || end.Code == ExitFailed) && m.Host.WallSkew() > followedJumpMax &&
+		strings.Contains(end.Detail, "days after this server last ran"):
+		// A single machine waits for its clock to be corrected.
 	case end.Code == ExitError && m.Removing && strings.Contains(end.Detail, "was removed from the cluster"):
 		m.Presence = Removed // the operator was not told that it was done
 	case end.Code == ExitError && strings.Contains(end.Detail, "no metadata host could say") &&

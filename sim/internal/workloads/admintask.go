@@ -269,6 +269,9 @@ func (e *AdminTask) keyring() {
 	const file = "/data/" + cluster.KeyringName
 	hasBackups := e.Scenario.BackupEvery > 0 || e.Scenario.BackupSchedule != nil
 	e.copyKeyring()
+	if e.Scenario.Offers().All { // later backups carry the keyring, and follow its rotation
+		e.try("keyring", "set-passphrase", file, "--passphrase=/data/"+passphraseFile, e.control())
+	}
 	if e.try("keyring", "add", file) && e.handOutKeyring() &&
 		e.try("keyring", "rotate", file, e.control()) && e.handOutKeyring() &&
 		!hasBackups && e.try("keyring", "forget", file, e.control()) {

@@ -107,6 +107,10 @@
 // certificates. Hosts must then release the memory. The checker uses its own queues and topic, no request is in
 // progress during a sleep, and a subscriber fails only in seeds with a key service.
 //
+// Wrong clock (wrongclock.go) sets the clock of a single machine ahead and back, by months and then by hours or days.
+// No message may expire, the timestamps must be right after the large jump, and the status must report the small one.
+// It ends the seeds in which the machine stays alone, and does not wait for the hour after which expiry resumes.
+//
 // Losses (package loss) checks that only what an operator has given up is lost or redelivered. Afterwards the queues
 // must work, and the status must have no new problem. It checks only its own queues, and destroys nothing unless the
 // cluster is healthy. The audit ends where something is given up.

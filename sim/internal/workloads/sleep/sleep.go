@@ -105,6 +105,7 @@ func (s *Sleeps) sleepAll() error {
 	// In released versions, the time of a queue without a leader is late after a suspension.
 	options.Leaderless = options.Offers.All && s.Scenario.KeepsLeaderless("")
 	options.Resident = s.Scenario.Topology.OpenMessages
+	options.SpareMemory = s.Scenario.Topology.MaxMemory == 0
 	options.KeyService = s.Scenario.Workload.Network.NeedsKey()
 	if len(s.Cluster.Consoles) > 0 {
 		options.Restore = func(queue string) workload.Ending {
