@@ -93,7 +93,8 @@ func TestAProtectedSystem(t *testing.T) {
 	s.stop()
 }
 
-// interruptRotation rotates a key while the output is closed, and then does what the repeated command says.
+// interruptRotation rotates a key while the output is closed. It then leaves a second key, as a rotation does that is
+// killed, and does what the repeated command says.
 func interruptRotation(t *testing.T, key, data string) {
 	rotate := "key rotate " + key + " -o json --data " + data
 	reader, closed := io.Pipe()
@@ -106,6 +107,7 @@ func interruptRotation(t *testing.T, key, data string) {
 	require.ErrorIs(t, command.Run(&line.Global), io.ErrClosedPipe)
 	require.Regexp(t, key+` +active`, runCommand(t, "key ls --data "+data), "the old key has no end")
 
+	mustRun(t, "key create ann -o json --data "+data)
 	step := regexp.MustCompile(`chasqui (key delete \w+)`).FindStringSubmatch(runCommand(t, rotate))
 	require.NotNil(t, step)
 	require.NotContains(t, step[1], key)
