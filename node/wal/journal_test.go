@@ -30,3 +30,13 @@ func TestAJournalOpensWithItsLastSequence(t *testing.T) {
 	require.Less(t, j.Sequence(), reached)
 	require.NoError(t, j.Close())
 }
+
+func TestAReadAfterCloseDoesNotEndTheHost(t *testing.T) {
+	cfg := smallConfig()
+	cfg.CacheBytes = 0
+	j := openOn(t, memdisk.New(), cfg)
+	require.NoError(t, j.Group(1).Append([]Entry{{Index: 1, Term: 1, Data: []byte("entry")}}))
+	require.NoError(t, j.Close())
+	_, err := j.Group(1).Get(1)
+	require.ErrorIs(t, err, ErrClosed)
+}

@@ -25,6 +25,11 @@ func (j *Journal) get(group uint32, index uint64) (Entry, error) {
 		if err == nil {
 			return entry, nil
 		}
+		select {
+		case <-j.closing: // Raft does not wait for all its readers when it stops, and a closed file is no damage
+			return Entry{}, ErrClosed
+		default:
+		}
 		// The read held no lock. Meanwhile the entry may have been removed or copied to a newer segment, and its old segment
 		// may have been recycled. So the failure proves damage only if the entry still has the same position.
 		current, locateErr := j.locate(group, index)
