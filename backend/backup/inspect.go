@@ -181,14 +181,18 @@ func (in *Installation) findRival(ctx context.Context, others []dated, found *In
 	if found.Newest.Queues == 0 { // the replacement of a lost cluster, before its restore
 		return
 	}
-	for _, d := range others {
-		if d.name < found.Name {
+	outranked := map[uint64]bool{} // clusters whose newest good backup has an earlier date than ours
+	for i, d := range others {
+		mayWin := func(o dated) bool { return o.cluster == d.cluster && o.name >= found.Name }
+		if outranked[d.cluster] || !slices.ContainsFunc(others[i:], mayWin) {
 			continue
 		}
 		stage, err := d.stage(ctx)
 		var manifest *Manifest
-		if stage == markGood {
-			manifest, err = in.checkQuickly(ctx, d.Place)
+		if stage == markGood && d.name < found.Name {
+			outranked[d.cluster] = true
+		} else if stage == markGood {
+			manifest, err = in.checkRestorable(ctx, d.Place)
 		}
 		if err != nil && !isUnusable(err) {
 			found.blame(d.unreadable(err))
@@ -200,6 +204,20 @@ func (in *Installation) findRival(ctx context.Context, others []dated, found *In
 			return
 		}
 	}
+}
+
+// checkRestorable is checkQuickly for a backup of another cluster. If it carries its keyring, a restore with its
+// passphrase can use it, although this cluster cannot check its signature.
+func (in *Installation) checkRestorable(ctx context.Context, store Place) (*Manifest, error) {
+	manifest, err := in.checkQuickly(ctx, store)
+	if !errors.Is(err, ErrNotAuthentic) {
+		return manifest, err
+	}
+	foreign, readErr := ReadManifest(ctx, store)
+	if readErr != nil || foreign.Keyring != "" {
+		return foreign, readErr
+	}
+	return nil, err
 }
 
 // checkSingle inspects a destination that is one backup. Only its signature shows which cluster has made it.

@@ -158,7 +158,7 @@ func (l *lane) targetOf(from *catalog.Queue, saved *queue.PendingMove) *catalog.
 
 // dueOf returns when the delay of a message ends.
 func (b *Backup) dueOf(moved *queue.Moved) time.Time {
-	return b.Captured.Add(time.Duration(moved.DelayMs) * time.Millisecond)
+	return b.Captured.Add(time.Duration(moved.DelayMs)*time.Millisecond - b.ahead)
 }
 
 func waitsForSource(to *catalog.Queue, moved *queue.Moved) bool {

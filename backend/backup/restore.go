@@ -157,6 +157,7 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	if r.backup, err = Open(ctx, store, r.Reporter, known); err != nil {
 		return err
 	}
+	r.backup.ahead = max(0, r.backup.Captured.Sub(r.Host.Clock.Now()))
 	if err := r.checkWithoutImports(); err != nil {
 		return err
 	}
@@ -332,7 +333,7 @@ func (r *restoring) wait(ctx context.Context) error {
 		slices.ContainsFunc(r.backup.queues, deduplicates) {
 		until, what = end, "the deduplication window from before the backup has"
 	}
-	left := until.Sub(r.Host.Clock.Now())
+	left := until.Add(-r.backup.ahead).Sub(r.Host.Clock.Now())
 	if left <= 0 || r.choices.Early {
 		return nil
 	}

@@ -32,6 +32,9 @@ type Backup struct {
 	handed map[queue.ForwardedPrefix]*catalog.Queue
 	// logsDue is when the last delay of a log's message ends. It is zero if there is none.
 	logsDue time.Time
+	// ahead is how far Captured was in the future when the restore began, because one of the two clocks is wrong. A
+	// restore treats such a backup as just made. Otherwise all its messages would be delayed by that much.
+	ahead time.Duration
 	// bytes has the size of the messages of each queue.
 	bytes map[uint64]int64
 }

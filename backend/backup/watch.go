@@ -126,6 +126,11 @@ func (r *Rotation) nextAfter(found *Inspection, now time.Time) (due time.Time, l
 	if record := found.known.Turns.Destination(r.id()); record.GoodMs != 0 || record.IncompleteMs != 0 {
 		held.GoodMs, held.IncompleteMs = latestMs(found.goodAt), latestMs(found.incompleteAt)
 	}
+	// A restore chooses among clusters by the date of their newest backup. So a date from a wrong clock must not stay
+	// the newest: after a restore, it would hide the backups of this cluster's successor.
+	if found.Newest != nil && !r.isPlausible(found.Newest.Began, now) {
+		held.GoodMs = 0
+	}
 	if found.known.Restoring { // a backup would be incomplete, so the restore first gets some time to finish
 		held.IncompleteMs = max(held.IncompleteMs, found.known.RestoredMs)
 	}
