@@ -20,6 +20,13 @@ import (
 // warning lasts this long after the command's only report.
 const backupWarningMs = int64(24 * time.Hour / time.Millisecond)
 
+// catalogTime converts a reading of this host's clock to the replicated time, with which the catalog dates its reports.
+// That time stays ahead after a wrong clock was corrected. By the host's clock, backups would then not age.
+func (s *Server) catalogTime(now time.Time) time.Time {
+	ahead, _ := s.replica.AheadOfClocks()
+	return now.Add(ahead)
+}
+
 // backupAge returns the age in seconds of the newest backup that can be restored. If there is no such backup, the age
 // is infinite, so that it exceeds every alert threshold. If there is no report either, known is false: the cluster
 // probably makes no backups.
@@ -32,12 +39,23 @@ func backupAge(backups *catalog.Backups, now time.Time) (seconds float64, known 
 	return float64(ageMs) / 1000, true
 }
 
-// backupDestinations returns the current reports about destinations, for the status.
-func backupDestinations(backups *catalog.Backups, now time.Time) (all []metadata.BackupDestination) {
-	for _, r := range backups.CurrentReports(now.UnixMilli()) {
-		all = append(all, metadata.BackupDestination{BackupReport: r, Watched: r.IsWatched(now.UnixMilli())})
+// addBackups adds the newest restorable backup and the current reports about destinations to a status. Their times are
+// by the clocks.
+func (s *Server) addBackups(status *metadata.Status, backups *catalog.Backups, now time.Time) {
+	nowMs := s.catalogTime(now).UnixMilli()
+	byClocks := func(ms int64) int64 {
+		if ms == 0 { // there is no backup
+			return 0
+		}
+		return ms - nowMs + now.UnixMilli()
 	}
-	return all
+	status.BackupMs = byClocks(backups.RestorableMs(nowMs))
+	for _, r := range backups.CurrentReports(nowMs) {
+		destination := metadata.BackupDestination{BackupReport: r, Watched: r.IsWatched(nowMs)}
+		destination.BeganMs = byClocks(r.BeganMs)
+		destination.SeenMs = byClocks(r.SeenMs)
+		status.BackupDestinations = append(status.BackupDestinations, destination)
+	}
 }
 
 // backupProblems returns warnings about backups that have vanished, and about destinations on the same disk as the

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -231,6 +232,8 @@ func (r *fakeReplica) IsLeader() bool {
 }
 
 func (*fakeReplica) NowMs() int64 { return fakeNow }
+
+func (*fakeReplica) AheadOfClocks() (time.Duration, bool) { return 0, true }
 
 func (r *fakeReplica) LeaderHint() string {
 	r.cluster.mu.Lock()

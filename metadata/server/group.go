@@ -29,6 +29,8 @@ type replica interface {
 	LeaderHint() string
 	// NowMs returns the group's replicated time in ms since 1970, which does not depend on a single host's clock.
 	NowMs() int64
+	// AheadOfClocks returns how far the replicated time is ahead of the clocks of a quorum, or 0 if that is unknown.
+	AheadOfClocks() (ahead time.Duration, ok bool)
 	Status() replicas.Status
 
 	// These methods change the members or the leader of the group; see package replication. index is the log index of the

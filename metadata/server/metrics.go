@@ -29,7 +29,7 @@ func (s *Server) Metrics(page *metrics.Page) {
 		page.Add("chasqui_spare_copies", float64(max(0, beyondQuorum)), slotName(int(slot.Number)))
 	}
 
-	if age, known := backupAge(&v.backups, now); known {
+	if age, known := backupAge(&v.backups, s.catalogTime(now)); known {
 		page.Add("chasqui_backup_age_seconds", age)
 	}
 

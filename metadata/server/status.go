@@ -29,19 +29,18 @@ func (s *Server) status() *metadata.Status {
 	now := s.host.Clock.Now()
 	s.refreshProblems(now) // so that the problems are as recent as the rest of the status
 	status := &metadata.Status{
-		AnsweredBy:         s.cfg.HostID,
-		ExpectBackends:     s.cfg.ExpectBackends,
-		Queues:             v.queues,
-		Level:              s.level(),
-		LevelNote:          s.levelNote(now),
-		Members:            []metadata.MemberStatus{s.memberStatus()},
-		Backends:           s.backendStatus(&v),
-		Edge:               s.edgeStatus(now),
-		VIPs:               v.vips,
-		Problems:           s.problems.Problems(),
-		BackupMs:           v.backups.RestorableMs(now.UnixMilli()), // when the newest restorable backup began
-		BackupDestinations: backupDestinations(&v.backups, now),
+		AnsweredBy:     s.cfg.HostID,
+		ExpectBackends: s.cfg.ExpectBackends,
+		Queues:         v.queues,
+		Level:          s.level(),
+		LevelNote:      s.levelNote(now),
+		Members:        []metadata.MemberStatus{s.memberStatus()},
+		Backends:       s.backendStatus(&v),
+		Edge:           s.edgeStatus(now),
+		VIPs:           v.vips,
+		Problems:       s.problems.Problems(),
 	}
+	s.addBackups(status, &v.backups, now)
 	heartbeats := s.recentHeartbeats(&v, now)
 	for number, slot := range v.ownSlots() {
 		entry := slotStatus(number, slot, heartbeats)

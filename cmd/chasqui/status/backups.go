@@ -96,6 +96,9 @@ func (c *CheckCommand) inspectBackups(g *cli.Global, admin *access.Admin) *inspe
 	return &b
 }
 
+// backupAheadMax is how far in the future the date of a backup may be before it counts as that of a wrong clock.
+const backupAheadMax = time.Hour
+
 const backupJobRemedy = "Read the output of the job that makes the backups."
 
 // checkBackups is fine only if this command or a running host has seen a restorable backup.
@@ -126,6 +129,9 @@ func (s *survey) checkInspectedBackups() Check {
 		return todo(describeFailure(s.flags.Backups, b.Problem.Error()), backupJobRemedy)
 	case len(b.Warnings) > 0:
 		return todo(b.Warnings[0], backupJobRemedy)
+	case b.Newest.Began.Sub(s.now) > backupAheadMax:
+		return todo("the newest backup is dated "+b.Newest.Began.Format(time.RFC3339)+", so its age is unknown",
+			"Correct the clock of the machine that makes the backups, and make a new one.")
 	case b.sameDisk:
 		return todo(s.flags.Backups+" is on the file system of the data directory", health.BackupSameDisk.Remedy())
 	}

@@ -163,6 +163,9 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"backups", toDo, "no restorable", inspects(backup.Inspection{Problem: backup.ErrNoBackup})},
 		{"backups", toDo, "would skip", inspects(backup.Inspection{Warnings: []string{"a restore would skip x"}})},
 		{"backups", toDo, "began", inspects(backup.Inspection{Newest: &backup.Manifest{Began: time.Unix(0, 0)}})},
+		{"backups", toDo, "age is unknown", func(s *survey) {
+			inspects(backup.Inspection{Newest: &backup.Manifest{Began: s.now.AddDate(0, 0, 10)}})(s)
+		}},
 		{"backups", toDo, "keyring", finds(health.MessagesLocked)},
 		{"backups", toDo, "keyring", func(s *survey) { s.copyHere = true }},
 		{"backups", skipped, "", func(s *survey) { s.Backup, s.flags.Skip = nil, []string{"backups"} }},
