@@ -6,6 +6,9 @@ package linearizability
 // naiveGapGraceMs is how long a gap keeps its full length.
 const naiveGapGraceMs = 60 * 60 * 1000
 
+// naiveKeepMsMax limits how much longer one jump lets a slot keep a deleted queue.
+const naiveKeepMsMax = 31 * 24 * 60 * 60 * 1000
+
 // naiveGap is a jump of a slot's time that ended at endMs. The zero value is no jump.
 type naiveGap struct{ endMs, lengthMs int64 }
 
@@ -20,6 +23,9 @@ func (s *naiveSlot) changeGaps(c *appliedCommand) error {
 	gaps := []*naiveGap{&s.gap}
 	for _, p := range s.partitions {
 		gaps = append(gaps, &p.gap)
+		if c.kind == "open-gap" && p.isSoftDeleted() {
+			p.dropAtMs += min(c.gapMs, naiveKeepMsMax)
+		}
 	}
 	for _, migrant := range s.migrants {
 		for _, p := range migrant.partitions {

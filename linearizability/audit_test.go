@@ -364,6 +364,19 @@ func TestNaiveQueueKnowsSendsToADeletedQueue(t *testing.T) {
 	})
 }
 
+func TestNaiveQueueKeepsADeletedQueueThroughAJumpOfTheClock(t *testing.T) {
+	requireAudited(t, []string{
+		0: "1 drop/7/0/0/0/0/0/2:0:1000000:0:at-least-once:0:0:5000/ok/",
+		1: "10000002 open-gap/0/0/0/0/0/0/10000000/ok/",
+		2: "10000003 configure/7/0/0/0/0/0/3:0:1000000:0:at-least-once:0:0/ok/",
+	}, map[string]struct {
+		index    int
+		commands string
+	}{
+		"dropped by the jump": {2, "configure/7/0/0/0/0/0/3:0:1000000:0:at-least-once:0:0/queue-dropped/"},
+	})
+}
+
 func TestNaiveQueueKnowsJumpsOfTheClock(t *testing.T) {
 	requireAudited(t, []string{
 		0: "1 configure/7/0/0/0/0/0/1:0:5000000:0:at-least-once:0:0/ok/",

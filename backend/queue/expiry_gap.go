@@ -99,10 +99,16 @@ func (s *State) gaps(yield func(*timeGap) bool) {
 }
 
 // openGap handles KindOpenGap. A gap that is still open merges with the new one, so the messages that were sent between
-// the two jumps are kept longer than necessary.
+// the two jumps are kept longer than necessary. The jump does not count toward the restore windows of deleted queues
+// either, whether or not the clock confirms it.
 func (s *State) openGap(c *Command) *Result {
 	for g := range s.gaps {
 		*g = timeGap{endMs: s.nowMs, lengthMs: min(g.lengthMs+c.Gap.LengthMs, gapMsMax)}
+	}
+	for _, p := range s.partitions {
+		if p.softDeleted() {
+			p.dropAtMs += min(c.Gap.LengthMs, KeepMsMax)
+		}
 	}
 	return &Result{}
 }

@@ -133,3 +133,33 @@ func TestIdleTimeIsNoJumpOfTheClock(t *testing.T) {
 		require.NotContains(d, d.run("msg peek plain"), "payment")
 	})
 }
+
+func TestADeletedQueueCanBeRestoredAfterAStartWithAClockThatIsAhead(t *testing.T) {
+	server := loneServer(t)
+	deleted := []string{"plain", "steps.fifo", "log"}
+	withClockAt(t, 0, func(d *drill) {
+		d.fillLone(server, "4d")
+		for _, name := range deleted {
+			d.run("queue delete " + name)
+		}
+	})
+	withClockAt(t, 10*oneDay, func(d *drill) { d.boot(server + " --snapshot-entries 5") })
+	withClockAt(t, 3*time.Minute, func(d *drill) {
+		d.boot(server)
+		for _, name := range deleted {
+			d.run("queue restore " + name)
+		}
+		d.requireMessages(true)
+	})
+}
+
+func TestABackupAgesWhileTheTimeOfTheQueuesIsAhead(t *testing.T) {
+	server := loneServer(t)
+	withClockAt(t, 10*oneDay, func(d *drill) { d.boot(server) })
+	withClockAt(t, 0, func(d *drill) {
+		d.boot(server)
+		d.run("backup " + t.TempDir() + " --keep 2")
+		time.Sleep(5*time.Minute + 10*time.Second)
+		require.Contains(d, d.run("status"), "the last good backup began 5m")
+	})
+}

@@ -129,7 +129,9 @@ func keyLess(account, name, otherAccount, otherName string) bool {
 func (c *Catalog) Apply(now int64, operations [][]byte) []any {
 	c.nowMs = max(c.nowMs, now)
 	// Drop what has expired by now: deleted queues, cached results, and deleted identities.
-	c.forgetTombstones()
+	if !beginsWithTimeJump(operations) { // which first extends the restore windows
+		c.forgetTombstones()
+	}
 	c.results.forgetExpired(c.nowMs)
 	c.identities.forget(c.nowMs)
 	results := make([]any, len(operations))

@@ -74,6 +74,8 @@ const (
 	KindFinishImport Kind = 32
 	// KindNoteRemoval only writes an audit event, which says that an operator has removed a message from a queue.
 	KindNoteRemoval Kind = 33
+	// KindTimeJump extends the restore windows of deleted queues after the time of a single machine has jumped ahead.
+	KindTimeJump Kind = 34
 )
 
 // Command is one change of the catalog. Only the fields that its Kind needs are set. The comments name these kinds
@@ -147,6 +149,8 @@ type Command struct {
 	Imported ImportedFields
 	// Removal is the message that was removed (NoteRemoval).
 	Removal Removal
+	// JumpMs is by how much the replicated time has jumped ahead (TimeJump).
+	JumpMs int64
 }
 
 // withdrawsPurge reports whether a KindMarkPurged undoes the record of a purge that has failed.
@@ -181,6 +185,8 @@ func (c *Command) Level() int {
 	// with several features gets the highest level. Kinds and backup steps are numbered in the order in which they were
 	// added, so a comparison with >= also matches all later ones.
 	switch {
+	case c.Kind == KindTimeJump:
+		return feature.ClockJumps
 	case c.Note.isAboutKeyring() || c.Note.CarriesKeyring:
 		return feature.BackupPassphrases
 	case c.Imported.LastSequenceBase != 0:

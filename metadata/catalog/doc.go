@@ -56,6 +56,7 @@
 //	queue.go            the record of a queue
 //	queues.go           creating, changing and purging queues by the rules of SQS
 //	deletion.go         deleting and restoring queues
+//	deletion_jump.go    restore windows after a jump of the time
 //	retention.go        deletion protection against a shorter retention
 //	missingtarget.go    rejecting a missing dead-letter queue after all other mistakes
 //	placement.go        choosing the slots of a new queue

@@ -124,6 +124,10 @@ var kinds = map[Kind]kindHandlers{
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Removal) },
 		validate: (*Command).validateQueue, apply: (*Catalog).noteRemoval,
 	},
+	KindTimeJump: {
+		field:    func(f *msgpack.Fields, c *Command) { f.Int64(&c.JumpMs) },
+		validate: (*Command).validateTimeJump, apply: (*Catalog).extendRestoreWindows,
+	},
 	KindFinishImport: {
 		field:    noField,
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,

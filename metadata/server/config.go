@@ -82,6 +82,9 @@ type Config struct {
 	// RestoreWindow is how long a deleted queue can be restored, at most catalog.RestoreMax. Its messages occupy disk
 	// space during that time. 0 makes deletions final. Default 24 h.
 	RestoreWindow time.Duration
+	// HoldsAllSlots says that this process is the whole cluster. Its slots then see each jump of the time that the
+	// catalog sees, so the jump need not count toward RestoreWindow. Default false.
+	HoldsAllSlots bool
 
 	// DeadAfter is the time without a heartbeat after which a backend host counts as dead. Default DeadAfter (3 s).
 	DeadAfter time.Duration

@@ -65,6 +65,17 @@ func (m *machine) SetLevel(level int) {
 	m.catalog.Level = level
 }
 
+// timeJumpCommand implements replication.Config.OnTimeJump.
+func (m *machine) timeJumpCommand(jumpMs int64) []byte {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	command := catalog.TimeJump(jumpMs)
+	if command == nil || m.catalog.Level < command.Level() {
+		return nil
+	}
+	return command.Encode()
+}
+
 // read calls f with the catalog, under the read lock. f must not block. It may keep the records that it gets from the
 // catalog, because they are immutable.
 func (m *machine) read(f func(c *catalog.Catalog)) {

@@ -130,6 +130,9 @@ func rootRaftConfig(host node.Host, groups *replication.Groups, machine *machine
 	// The leader raises the group's protocol level to the value that levels.go has approved.
 	raft.Level = func() int { return int(machine.targetLevel.Load()) }
 	raft.InitialLevel = func() int { return initialLevel(cfg) }
+	if cfg.HoldsAllSlots {
+		raft.OnTimeJump = machine.timeJumpCommand
+	}
 	return raft, nil
 }
 

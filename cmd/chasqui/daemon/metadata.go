@@ -133,6 +133,7 @@ func (c *MetadataCommand) start(g *cli.Global, p *role) error {
 	cfg.ExpectBackends, cfg.Slots, cfg.Replicas = c.ExpectBackends, c.Slots, c.Replicas
 	cfg.DeleteCooldown, cfg.PurgeCooldown, cfg.RestoreWindow = c.Cooldown, c.Cooldown, c.RestoreWindow
 	cfg.ReplaceAfter, cfg.BeganAlone = c.ReplaceAfter, c.beganAlone
+	cfg.HoldsAllSlots = p.clockFlags != nil
 	cfg.Shards, cfg.Zones, cfg.PassOn = c.Shards, c.MemberZones, c.PassOn
 	cfg.RequestAction = func(ctx context.Context, address string, step *placement.Step) error {
 		return backend.ChangeMembers(ctx, p.client, address, backend.Membership{
