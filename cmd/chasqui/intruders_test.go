@@ -142,6 +142,13 @@ func TestSecretsInURLsReachNoLog(t *testing.T) {
 			`topics: {news: {subscriptions: ["https://ann:PASSWORD@127.0.0.9:82/?a=TOKEN"]}}}`)
 		d.dev("--queues queues.yaml --log-level debug --access-log all")
 		require.Contains(d, d.run("topic subscribe news https://bob:PASSWORD@127.0.0.9:83/TOKEN"), "bob:****@")
+		for _, rejected := range []string{
+			"subscribe news http://bob:PASSWORD@127.0.0.9:83/", "unsubscribe news https://bob:a@PASSWORD@127.0.0.9:84/",
+		} {
+			err := d.execute(d.Context(), "topic "+rejected, io.Discard, io.Discard)
+			require.ErrorContains(d, err, "bob:****@127.0.0.9")
+			require.NotContains(d, err.Error(), "PASSWORD")
+		}
 		d.run("msg send pushed hello")
 		time.Sleep(3 * time.Minute)
 		d.run("backup saved")

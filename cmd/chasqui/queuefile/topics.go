@@ -187,8 +187,8 @@ func DescribeSubscription(attributes map[string]string, account string) Subscrip
 	return one
 }
 
-// password finds that of an HTTPS server.
-var password = regexp.MustCompile(`^((?i)https://[^/?#@:]*:)[^/?#@]*@`)
+// password finds that of an HTTP server. It may contain an @.
+var password = regexp.MustCompile(`^((?i)https?://[^/?#:]*:)[^/?#]*@`)
 
 // HasPassword reports whether the subscriber is a URL with a password. An exported URL has asterisks instead.
 func (s *Subscription) HasPassword() bool { return WithoutPassword(s.Subscriber) != s.Subscriber }

@@ -116,6 +116,16 @@ func TestActivityShowsNoTokenOfAPush(t *testing.T) {
 	}
 }
 
+func TestATagShowsNoTokenOfAPush(t *testing.T) {
+	f := connected()
+	record := f.queues["invoices"].record
+	record.Tags = map[string]string{"chasqui:PushUrl": record.Attributes.PushUrl, "manual": "https://wiki/invoices"}
+	text := seenBy(t, f, "operator", "queue?name=invoices").text
+	require.Contains(t, text, `{"chasqui:PushUrl":"https://shop/****","manual":"https://wiki/invoices"}`)
+	require.Contains(t, seenBy(t, f, "operator", "queues?filter=%3Dhttps://wiki/inv").text, "invoices")
+	require.NotContains(t, seenBy(t, f, "operator", "queues?filter=%3Dhttps://shop/hu").text, "invoices")
+}
+
 func TestATopicShowsNoTokenOfASubscriber(t *testing.T) {
 	text := seenBy(t, connected(), "operator", "topic?name=orders").text
 	require.Contains(t, text, `"endpoint":"https://partner.example.org/****"`)

@@ -154,6 +154,14 @@ type detailView struct {
 	Flow     *flow         `json:"flow"`
 }
 
+// shownTag returns the value of a tag without the token of a push.
+func shownTag(key, value string) string {
+	if setting := catalog.TaggedSetting(key); setting != nil && setting.API() == "ChasquiPushUrl" {
+		return withoutToken(value)
+	}
+	return value
+}
+
 // queue shows one queue with its settings, as the SQS API tells them.
 func (c *Console) queue(q *pageRequest) (any, error) {
 	visitor, name := c.visitorOf(q), q.text("name")
@@ -192,6 +200,9 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 	}
 	if view.Tags = tags.Tags; view.Tags == nil {
 		view.Tags = map[string]string{}
+	}
+	for key, value := range view.Tags { // the dialog saves only the tags that the user has changed
+		view.Tags[key] = shownTag(key, value)
 	}
 	var sources struct {
 		QueueURLs []string `json:"queueUrls"`

@@ -84,7 +84,7 @@ func (c *Console) labelsOf(ctx context.Context, keys []metadata.QueueKey) (map[m
 func labelOf(record *catalog.Queue, until time.Time) *label {
 	var tags strings.Builder
 	for key, value := range record.Tags {
-		tags.WriteString(strings.ToLower(key+"="+value) + "\n")
+		tags.WriteString(strings.ToLower(key+"="+shownTag(key, value)) + "\n")
 	}
 	one := &label{id: record.ID, slots: record.Slots, fifo: record.FIFO, tags: tags.String(), until: until}
 	if s, err := subscriptionOf(record); err == nil { // a queue has no such settings

@@ -10,6 +10,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/metadata/catalog"
 )
 
@@ -78,6 +79,7 @@ func subscriptionMeant(ctx context.Context, c *access.Connection, topic, subscri
 	if err != nil {
 		return nil, err
 	}
+	subscriber = queuefile.WithoutPassword(subscriber) // as the service lists it
 	var found *Subscription
 	for i, one := range all {
 		matches := one.Subscriber == subscriber || one.name() == subscriber || !one.Pending && one.ARN == subscriber

@@ -428,7 +428,7 @@ func (c *unsubscribeCommand) Run(g *cli.Global, t *Command) error {
 		return err
 	}
 	if _, err := connection.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN}); err != nil {
-		return connection.Explain("unsubscribe "+c.Subscriber, err)
+		return connection.Explain("unsubscribe "+one.name(), err)
 	}
 	return cli.Show(g.Stdout, t.Output, one, nil, [][]string{{"unsubscribed " + one.name()}})
 }
