@@ -28,7 +28,7 @@ const (
 	corsMethods = "GET, POST"
 	// corsExposedHeaders are the response headers that a page may read. The AWS SDKs need the request ID, the error code,
 	// the retry hints, and the date, with which they correct their clock.
-	corsExposedHeaders = "x-amzn-RequestId, x-amzn-query-error, Date, Retry-After, x-amz-retry-after"
+	corsExposedHeaders = "x-amzn-RequestId, x-amzn-query-error, Date, Retry-After, x-amz-retry-after, Chasqui-Outcome"
 	// corsMaxAge is how many seconds a browser may cache a preflight. No browser caches it for longer.
 	corsMaxAge = "7200"
 )

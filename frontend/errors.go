@@ -78,13 +78,11 @@ var (
 	errMetricsNeedTLS = apierror.New(apierror.AccessDenied,
 		"Queue metrics require an access key, which must be sent over TLS: use https.")
 	errThrottled  = apierror.New(apierror.Throttled, "The request was denied due to request throttling.")
-	errOverloaded = apierror.New(apierror.Unavailable,
-		"The service is overloaded. The request was not carried out. Try again.")
+	errOverloaded = apierror.NotCarriedOut("The service is overloaded. The request was not carried out. Try again.")
 )
 
 func invalidParameter(value, parameter, reason string) error {
-	return apierror.New(apierror.InvalidParameter, "Value "+value+" for parameter "+parameter+
-		" is invalid. Reason: "+reason)
+	return apierror.Because(apierror.InvalidParameter, "Value "+value+" for parameter "+parameter+" is invalid.", reason)
 }
 
 // invalidParameterText is for the few messages that do not follow the pattern of invalidParameter.
@@ -212,8 +210,7 @@ func apiErrorOf(err error) *apierror.Error {
 	case errors.As(err, &existsErr):
 		return queueNameExists(existsErr.Attribute)
 	case errors.As(err, &invalidErr):
-		return apierror.New(apierror.InvalidAttributeValue,
-			"Invalid value for the parameter "+invalidErr.Attribute+". Reason: "+invalidErr.Reason)
+		return apiErrorOf(apierror.InvalidAttribute(invalidErr.Attribute, invalidErr.Reason))
 	case errors.Is(err, partitions.ErrChanged):
 		return apierror.ErrNotDone // the queue has changed again during the retry
 	case errors.Is(err, partitions.ErrOverloaded):
@@ -300,16 +297,15 @@ func accessDenied(who auth.Principal, action, arn, reason string) error {
 // and useful to the client.
 func notDone(err error) *apierror.Error {
 	if errors.Is(err, partitions.ErrRestoring) {
-		return apierror.New(apierror.Unavailable,
-			"The request was not carried out: a backup is being restored. Try again later.")
+		return apierror.NotCarriedOut("The request was not carried out: a backup is being restored. Try again later.")
 	}
 	var levelErr *metadata.LevelError // the feature waits for a rolling upgrade to finish
 	if errors.As(err, &levelErr) {
-		return apierror.New(apierror.Unavailable, "The request was not carried out: "+levelErr.Error()+".")
+		return apierror.NotCarriedOut("The request was not carried out: " + levelErr.Error() + ".")
 	}
 	var remote *rpc.RemoteError
 	if errors.As(err, &remote) && remote.Code == rpc.CodeOverloaded {
-		return apierror.New(apierror.Unavailable, "The request was not carried out: "+remote.Message+". Try again later.")
+		return apierror.NotCarriedOut("The request was not carried out: " + remote.Message + ". Try again later.")
 	}
 	return apierror.ErrNotDone
 }
@@ -353,6 +349,7 @@ func writeErrorHeaders(header http.Header, codec protocol.Codec, fault *protocol
 		}
 		header["x-amzn-query-error"] = []string{fault.Code + side}
 	}
+	protocol.SetOutcome(header, fault)
 	if fault.Temporary {
 		header["Retry-After"] = []string{retryAfterSeconds}
 	}

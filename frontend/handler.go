@@ -62,6 +62,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var body *responseBuffer
 	status := http.StatusOK
 	if failure == nil {
+		protocol.SetEntryOutcomes(header, response)
 		body = s.encodeResponse(&c, codec, action, response)
 	} else {
 		status, body = s.encodeError(&c, codec, header, failure)

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -181,8 +182,31 @@ func TestOutcomesAtTheEdge(t *testing.T) {
 		answer := s.Send("GetQueueUrl", `{"QueueName":"q"}`)
 		require.Equal(t, notDone, s.Failure(answer))
 		require.Equal(t, []string{"1"}, answer.Header["Retry-After"])
+		require.Equal(t, []string{"not-carried-out"}, answer.Header["Chasqui-Outcome"])
 		require.Empty(t, answer.Header["x-amz-retry-after"], "debug builds of the SDK for Rust would panic")
 		require.Equal(t, []string{"ServiceUnavailable;Receiver"}, answer.Header["x-amzn-query-error"])
+	})
+	t.Run("outcomes", func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		s.Create("q.fifo", "FifoQueue", "true", "ContentBasedDeduplication", "true", "ChasquiPartitions", "2",
+			"DeduplicationScope", "messageGroup")
+		var list []document
+		for i := range 10 {
+			list = append(list, document{"MessageBody": fmt.Sprint(i), "MessageGroupId": fmt.Sprint("g", i)})
+		}
+		batch, err := json.Marshal(document{"QueueUrl": "q.fifo", "Entries": entries(list...)})
+		require.NoError(t, err)
+		outcomeIf := func(failures ...error) string {
+			w.Mu.Lock()
+			w.Refuse = func(_ uint16, command *queue.Command) error { return failures[command.Partition.Partition] }
+			w.Mu.Unlock()
+			return strings.Join(s.Send("SendMessageBatch", string(batch)).Header["Chasqui-Outcome"], "")
+		}
+		require.Empty(t, outcomeIf(nil, nil))
+		require.Equal(t, "not-carried-out", outcomeIf(backend.ErrUnavailable, backend.ErrUnavailable))
+		require.Equal(t, "unknown", outcomeIf(backend.ErrUnavailable, backend.ErrUnknownOutcome))
+		require.Regexp(t, `^\w+=not-carried-out(, \w+=not-carried-out)+$`, outcomeIf(nil, backend.ErrUnavailable))
 	})
 	t.Run("slot is full", func(t *testing.T) {
 		w := newWorld(t)

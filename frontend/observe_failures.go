@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,7 +121,7 @@ func (t *failureTracker) count(class metadata.RequestClass, nameQueue queueNamer
 	if failure != nil {
 		recent.failedAt = now
 		details := health.RequestFailure{Share: recent.share(), Cause: causeOf(failure)}
-		t.host.Problems.Note(code, key.name, details.Text(code))
+		t.host.Problems.NoteProblem(code.Keep(), details.Problem(code, key.name))
 	} else if now.Sub(recent.failedAt) >= recoveredAfter {
 		delete(t.queues, key)
 		t.host.Problems.Clear(code, key.name)
@@ -179,9 +178,7 @@ func causeOf(failure error) string {
 	apiErr := apiErrorOf(failure)
 	switch {
 	case errors.As(failure, &remote) && remote.Code == rpc.CodeOverloaded:
-		// A backend host sends the cause only as a sentence. Cut off its ending, because the problem's text already says that
-		// sends fail.
-		return strings.TrimSuffix(remote.Message, ", so sends are refused")
+		return remote.Message
 	case apiErr == errOverloaded:
 		return "a frontend is overloaded"
 	case apiErr == errNoKeyring:

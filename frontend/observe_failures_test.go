@@ -45,7 +45,7 @@ func TestFailuresThatClientsFeel(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		require.Equal(t, `receives-fail 1/b: All receives fail: the backend hosts are not responding.
-sends-fail 1/a: All sends fail: the disk of b is full.`, problems())
+sends-fail 1/a: All sends fail: the disk of b is full, so sends are refused.`, problems())
 		require.Equal(t, metadata.Served{{Done: 100, Failed: 4}, {Done: 3, Failed: 3}}, s.recentTotals())
 
 		s.count(metadata.Sends, queue("a"), nil)

@@ -242,9 +242,8 @@ func reasonForOperators(api *extension.API, kind requestKind, apiErr *apierror.E
 	if api != nil && api.IsSafeToLog != nil && api.IsSafeToLog(kind.action, code) {
 		return code + ": " + apiErr.Message
 	}
-	// In "Value X for parameter Y is invalid. Reason: Z", only the part before the reason quotes the request.
-	if _, reason, ok := cutLast(apiErr.Message, "Reason: "); ok {
-		return code + ": " + reason
+	if apiErr.Reason != "" {
+		return code + ": " + apiErr.Reason
 	}
 	return code
 }

@@ -29,7 +29,7 @@ func (c *caller) missingTargetError() error {
 
 // explainRejection converts the catalog's rejection of a queue's attributes to an API error.
 func (s *Server) explainRejection(ctx context.Context, c *caller, account, name string, err error) error {
-	if invalid, ok := errors.AsType[*metadata.InvalidAttributeError](err); ok && invalid.Reason == catalog.MissingTarget {
+	if errors.Is(err, metadata.ErrMissingTarget) {
 		return c.missingTargetError()
 	}
 	conflict, ok := errors.AsType[*metadata.QueueExistsError](err)

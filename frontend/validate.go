@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 )
@@ -163,8 +164,8 @@ func isIDByte(c byte) bool { return c > ' ' && c < 0x7f }
 
 // tooLarge returns the error for a message above the queue's MaximumMessageSize.
 func tooLarge(record *catalog.Queue, prefix string) error {
-	return invalidParameterText(prefix + " Reason: Message must be shorter than " +
-		strconv.Itoa(record.Attributes.MaximumMessageSize) + " bytes.")
+	reason := "Message must be shorter than " + strconv.Itoa(record.Attributes.MaximumMessageSize) + " bytes."
+	return apierror.Because(apierror.InvalidParameter, prefix, reason)
 }
 
 // intParameter describes an optional integer parameter of a request.

@@ -89,12 +89,12 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 
 		// If the cluster's level is still too low after levelWaitMax, give up with a LevelError. That error guarantees that
 		// nothing was changed. So it is not returned if an earlier attempt may have been executed (search.Unknown).
-		if levelErr := parseLevelError(err); levelErr != nil && !search.Unknown {
+		if needed := NeededLevel(err); needed != 0 && !search.Unknown {
 			now := c.host.Clock.Now()
 			if firstLevelErrorAt.IsZero() {
 				firstLevelErrorAt = now
 			} else if now.Sub(firstLevelErrorAt) >= levelWaitMax {
-				return nil, levelErr
+				return nil, &LevelError{Level: needed}
 			}
 		}
 	}

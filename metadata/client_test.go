@@ -145,16 +145,15 @@ func TestAProgramThatIsTooOldSaysSo(t *testing.T) {
 }
 
 func TestAChangeThatWaitsForALevelSaysSo(t *testing.T) {
-	for _, text := range []string{"all hosts must run a version of level 9 first", (&LevelError{9}).Error()} {
-		synctest.Test(t, func(t *testing.T) {
-			hosts, began := answering{err: &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: text}}, time.Now()
-			err := NewClient(nodetest.RealHost(t), hosts, At("a")).SetIdentity(t.Context(),
-				&catalog.Identity{IdentityID: catalog.IdentityID{Account: "111122223333"}}, 0)
-			require.ErrorIs(t, err, ErrUnavailable)
-			require.ErrorContains(t, err, "level 9 first, and the cluster must have reached")
-			require.Less(t, time.Since(began), 2*levelWaitMax)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		hosts := answering{err: &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "any text", NeededLevel: 9}}
+		began := time.Now()
+		err := NewClient(nodetest.RealHost(t), hosts, At("a")).SetIdentity(t.Context(),
+			&catalog.Identity{IdentityID: catalog.IdentityID{Account: "111122223333"}}, 0)
+		require.ErrorIs(t, err, ErrUnavailable)
+		require.ErrorContains(t, err, "level 9 first, and the cluster must have reached")
+		require.Less(t, time.Since(began), 2*levelWaitMax)
+	})
 }
 
 func TestAClientWhoseLastHostIsRemovedIsUnavailable(t *testing.T) {

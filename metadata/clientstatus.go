@@ -142,7 +142,7 @@ func (s *Status) addPartitionedBackends(other *Status, viewer string) {
 	for i := range other.Backends {
 		backend := &other.Backends[i]
 		id := backend.Host.ID
-		isLinkToViewer := func(p health.Problem) bool { return p.Link() == health.Link{From: id, To: viewer} }
+		isLinkToViewer := func(p health.Problem) bool { return p.Details.Link == health.Link{From: id, To: viewer} }
 		at := slices.IndexFunc(s.Backends, func(b BackendStatus) bool { return b.Host.ID == id })
 		isPartitioned := backend.Alive && slices.ContainsFunc(backend.Problems, isLinkToViewer)
 		if at < 0 || !isPartitioned {

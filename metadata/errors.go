@@ -1,9 +1,9 @@
 package metadata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/rpc"
@@ -23,6 +23,8 @@ var (
 	ErrPurgeInProgress = errors.New("the queue was purged recently")
 	// ErrInvalidAttribute means that an attribute cannot have this value. The error is an *InvalidAttributeError.
 	ErrInvalidAttribute = errors.New("invalid attribute value")
+	// ErrMissingTarget means that the only mistake of a change is its catalog.MissingTarget.
+	ErrMissingTarget = errors.New("the dead-letter queue does not exist")
 	// ErrConflict means that a conditional change failed, because the record no longer has the expected version.
 	ErrConflict = errors.New("it was changed concurrently")
 	// ErrTooManyTags means that the queue would have more than catalog.TagsMax tags.
@@ -86,31 +88,24 @@ func (e *InvalidAttributeError) Is(target error) bool { return target == ErrInva
 // on which all hosts agree, and rises after a rolling upgrade. errors.Is reports the error as ErrUnavailable.
 type LevelError struct{ Level int }
 
-// levelErrorPrefix begins the text of a LevelError. Clients of all releases parse it, so it must not change.
-const levelErrorPrefix = "all hosts must run a version of level "
-
 // Error names the level, and tells the operator what to do.
 func (e *LevelError) Error() string {
-	return fmt.Sprintf("%s%d first, and the cluster must have reached this level: chasqui status shows what "+
-		"is blocking it", levelErrorPrefix, e.Level)
+	return fmt.Sprintf("all hosts must run a version of level %d first, and the cluster must have reached this level: "+
+		"chasqui status shows what is blocking it", e.Level)
 }
 
 // Is makes errors.Is(err, ErrUnavailable) hold.
 func (e *LevelError) Is(target error) bool { return target == ErrUnavailable }
 
-// parseLevelError returns the LevelError in the response of a metadata host, or nil. The response has the level only as
-// a part of its error text, so that text is parsed.
-func parseLevelError(err error) *LevelError {
-	var rejection *rpc.RemoteError
-	if !errors.As(err, &rejection) || rejection.Code != rpc.CodeUnavailable {
-		return nil
+// NeededLevel returns the level in a LevelError, or in the response of a metadata host. It is 0 for other errors.
+func NeededLevel(err error) int {
+	if tooLow, ok := errors.AsType[*LevelError](err); ok {
+		return tooLow.Level
 	}
-	_, number, _ := strings.Cut(rejection.Message, levelErrorPrefix)
-	needed := &LevelError{}
-	if _, err := fmt.Sscan(number, &needed.Level); err != nil {
-		return nil
+	if remote, ok := errors.AsType[*rpc.RemoteError](err); ok {
+		return remote.NeededLevel
 	}
-	return needed
+	return 0
 }
 
 // detailedError is one of the sentinel errors above, with the catalog's own explanation as its entire text.
@@ -127,16 +122,17 @@ func (e *detailedError) Unwrap() error { return e.kind }
 
 // resultError returns the error for a result, or nil if its code is OK.
 func resultError(r *catalog.Result) error {
+	detail := cmp.Or(r.Detail, r.Code.String()) // the cached result of a retry may have no text
 	switch r.Code {
 	case catalog.OK:
 		return nil
 	case catalog.Protected:
 		return ErrProtected
 	case catalog.NotRestorable:
-		return fmt.Errorf("%w: %s", ErrNotRestorable, r.Detail)
+		return fmt.Errorf("%w: %s", ErrNotRestorable, detail)
 	case catalog.QueueExists:
 		if r.Attribute == "" { // only a rejected RestoreQueue names no attribute
-			return fmt.Errorf("%w: %s", ErrNameTaken, r.Detail)
+			return fmt.Errorf("%w: %s", ErrNameTaken, detail)
 		}
 		return &QueueExistsError{Attribute: r.Attribute}
 	case catalog.NoSuchQueue:
@@ -147,22 +143,24 @@ func resultError(r *catalog.Result) error {
 		return ErrPurgeInProgress
 	case catalog.InvalidAttribute:
 		return &InvalidAttributeError{Attribute: r.Attribute, Reason: r.Detail}
+	case catalog.NoSuchTarget:
+		return ErrMissingTarget
 	case catalog.TooManyTags:
 		return ErrTooManyTags
 	case catalog.Conflict:
-		return &detailedError{ErrConflict, r.Detail}
+		return &detailedError{ErrConflict, detail}
 	case catalog.NotReady:
-		return fmt.Errorf("%w: %s", ErrUnavailable, r.Detail)
+		return fmt.Errorf("%w: %s", ErrUnavailable, detail)
 	case catalog.IdentityExists:
-		return &detailedError{ErrIdentityExists, r.Detail}
+		return &detailedError{ErrIdentityExists, detail}
 	case catalog.NoSuchIdentity:
-		return &detailedError{ErrNoSuchIdentity, r.Detail}
+		return &detailedError{ErrNoSuchIdentity, detail}
 	case catalog.InUse:
-		return &detailedError{ErrInUse, r.Detail}
+		return &detailedError{ErrInUse, detail}
 	case catalog.TooManyKeys:
-		return &detailedError{ErrTooManyKeys, r.Detail}
+		return &detailedError{ErrTooManyKeys, detail}
 	case catalog.LimitReached:
-		return fmt.Errorf("%w: %s", ErrLimitReached, r.Detail)
+		return fmt.Errorf("%w: %s", ErrLimitReached, detail)
 	default:
 		return fmt.Errorf("%w: %s: %s", ErrInvalidRequest, r.Code, r.Detail)
 	}

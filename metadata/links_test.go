@@ -12,7 +12,7 @@ import (
 )
 
 func brokenLink(from, to string) health.Problem {
-	return health.Problem{Code: health.LinkBroken, Text: health.Link{From: from, To: to}.Text(to+":1", "silent")}
+	return health.Link{From: from, To: to}.Problem(to+":1", "silent")
 }
 
 // indispensable returns the hosts that must not stop.

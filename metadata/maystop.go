@@ -83,7 +83,7 @@ func (s *Status) BrokenLinks() (links []health.Link) {
 	}
 	for _, p := range slices.Concat(reported...) {
 		if p.Code == health.LinkBroken {
-			links = append(links, p.Link())
+			links = append(links, p.Details.Link)
 		}
 	}
 	return links

@@ -66,7 +66,7 @@ func TestTheHostThatBridgesABrokenLinkMustNotStop(t *testing.T) {
 		Configuration: replicas.Configuration{Voters: []replicas.MemberName{"a", "b", "c"}},
 		Followers:     []replicas.FollowerStatus{{ID: "b", Match: 9}, {ID: "c", Match: 9}},
 	}
-	broken := health.Problem{Code: health.LinkBroken, Text: health.Link{From: "b", To: "c"}.Text("c:9350", "silent")}
+	broken := health.Link{From: "b", To: "c"}.Problem("c:9350", "silent")
 	status, err := NewClient(nodetest.RealHost(t), statuses{
 		"a": {Members: []MemberStatus{{ID: "a", Reachable: true, Group: leader}}},
 		"b": {Members: []MemberStatus{{ID: "b"}}, Problems: []health.Problem{broken}},

@@ -61,6 +61,39 @@ type Event struct {
 // Location returns where the message was then, or 0 as its sequence number if the event does not say so.
 func (e *Event) Location() (partition int, seq uint64) { return int(e.partition), e.seq }
 
+// Name identifies what happened, for scripts.
+type Name string
+
+// The names of events. An event of the kind Hidden is either released or extended.
+const (
+	NameSent          Name = "sent"
+	NameSentAgain     Name = "sent-again"
+	NameReceived      Name = "received"
+	NameReleased      Name = "released"
+	NameExtended      Name = "extended"
+	NameDeleted       Name = "deleted"
+	NameDeleteRefused Name = "delete-refused"
+	NameDeadLettered  Name = "dead-lettered"
+	NameMoved         Name = "moved"
+	NameArrived       Name = "arrived"
+	NamePurged        Name = "purged"
+	NameUnknown       Name = "unknown"
+)
+
+var names = map[Kind]Name{
+	Sent: NameSent, SentAgain: NameSentAgain, Received: NameReceived, Hidden: NameExtended, Deleted: NameDeleted,
+	DeleteRefused: NameDeleteRefused, DeadLettered: NameDeadLettered, Moved: NameMoved, Arrived: NameArrived,
+	Purged: NamePurged,
+}
+
+// Name returns the name of the event.
+func (e *Event) Name() Name {
+	if e.Kind == Hidden && e.Number == 0 {
+		return NameReleased
+	}
+	return cmp.Or(names[e.Kind], NameUnknown)
+}
+
 // String says in words what happened.
 func (e *Event) String() string {
 	switch e.Kind {

@@ -65,6 +65,7 @@
 //	spill_repair.go       finding and replacing damaged segments
 //	spill_damaged.go      combining damaged copies
 //	spill_status.go       whether a member may still have an intact copy
+//	level12.go            the same for the last release
 //	spill_giveup.go       discarding a segment that is damaged on all hosts
 //
 // Recurring messages:

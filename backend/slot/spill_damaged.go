@@ -48,7 +48,7 @@ func (*damagedSegment) Unwrap() error { return segmentstore.ErrMissing }
 // has said so only if its state is copyWasIntact, which means that a restart may bring its copy back.
 func (d *damagedSegment) confirmed() bool {
 	for _, holder := range d.possibleHolders {
-		if holder.status.state != copyWasIntact {
+		if holder.state != copyWasIntact {
 			return false
 		}
 	}
@@ -68,7 +68,7 @@ type damagedCopy struct {
 	member replicas.MemberName
 	// records has the length of the segment, but some bytes may be wrong. It is nil if the member can read nothing.
 	records []byte
-	status  copyStatus
+	state   copyState
 }
 
 // supportsDamagedCopies reports whether all members run a release that responds to queries for damaged copies.
@@ -97,11 +97,11 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 	var hangErr error
 	for range members {
 		response := <-responses
-		if response.status.state == copyDiskHangs {
+		if response.state == copyDiskHangs {
 			hangErr = fmt.Errorf("%s: %w", response.member.HostID(), segmentstore.ErrSlow)
 		}
-		if response.status.state != copyFinal { // the member may have more than it has sent (spill_status.go)
-			holder := possibleHolder{hostID: response.member.HostID(), status: response.status}
+		if response.state != copyFinal { // the member may have more than it has sent (spill_status.go)
+			holder := possibleHolder{hostID: response.member.HostID(), state: response.state}
 			damaged.possibleHolders = append(damaged.possibleHolders, holder)
 		}
 		if response.records == nil {
@@ -132,34 +132,31 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 func (s *Slot) queryDamagedCopy(ctx context.Context, member replicas.MemberName, segment *queue.Segment) damagedCopy {
 	if member == s.replica.Name() {
 		records, state := s.localDamagedCopy(ctx, segment)
-		return damagedCopy{member: member, records: records, status: copyStatus{state: state}}
+		return damagedCopy{member: member, records: records, state: state}
 	}
 
 	var w msgpack.Writer
 	writeQueryKind(&w, damagedQuery)
 	writeSegmentName(&w, segment)
 	w.Bool(true) // only makes the array longer: its length tells the kinds of queries apart (spill_peers.go)
-	response, err := s.queryUnlessSilent(ctx, member, w.Body())
-
-	r := msgpack.NewReader(response)
-	sentence := r.String(sentenceBytesMax) // on the wire, a copyStatus is an English sentence
-	records := r.Bytes(segmentBytesMax)
-	if err != nil || r.Finish() != nil {
-		return damagedCopy{member: member, status: copyStatus{state: copyNoResponse}}
+	response, queryErr := s.queryUnlessSilent(ctx, member, w.Body())
+	state, records, decodeErr := decodeCopy(response)
+	if queryErr != nil || decodeErr != nil {
+		return damagedCopy{member: member, state: copyNoResponse}
 	}
 	if len(records) == 0 {
 		records = nil
 	}
-	return damagedCopy{member: member, records: records, status: parseCopyStatus(sentence)}
+	return damagedCopy{member: member, records: records, state: state}
 }
 
 // handleDamagedQuery encodes the response to a peer's queryDamagedCopy.
 func (s *Slot) handleDamagedQuery(ctx context.Context, segment *queue.Segment) []byte {
 	records, state := s.localDamagedCopy(ctx, segment)
-	var w msgpack.Writer
-	w.String(copyStatus{state: state}.String())
-	w.Bytes(records)
-	return w.Body()
+	s.mu.Lock()
+	level := s.state.Level
+	s.mu.Unlock()
+	return encodeCopy(level, state, records)
 }
 
 // localDamagedCopy returns the bytes of a segment that this host can read, and whether it may still get an intact copy.

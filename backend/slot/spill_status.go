@@ -1,15 +1,18 @@
 package slot
 
-import "slices"
+import (
+	"fmt"
+
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
+)
 
 // A replica that cannot read a segment (a batch of messages on disk) may still get an intact copy later, for example
-// after a restart. The segment must not be given up as long as that is possible. So each replica reports the status of
+// after a restart. The segment must not be given up as long as that is possible. So each replica reports the state of
 // its copy (spill_damaged.go).
-//
-// On the wire, a status is an English sentence. Hosts of different releases exchange these sentences, and operators
-// read them after the host's name. So their bytes must never change. They are parsed once, on arrival.
 
-// copyState says whether a replica may have more of a segment than the bytes that it has reported, and why.
+// copyState says whether a replica may have more of a segment than the bytes that it has reported, and why. The numbers
+// are part of the RPC format. With any number that is not listed here, the replica may have an intact copy.
 type copyState uint8
 
 const (
@@ -24,50 +27,51 @@ const (
 	copyNotApplied
 	// copyNoResponse means that the replica has not responded to the query.
 	copyNoResponse
-	// copyUnknown stands for a sentence that this release does not know. The replica may have an intact copy.
-	copyUnknown
 )
 
-// copySentences has the sentence for each state except copyUnknown.
-var copySentences = [...]string{
-	copyFinal:      "",
-	copyWasIntact:  "had it after its start, and may find it in its log or on its disk when it is started again",
-	copyDiskHangs:  "gets no answer from its disk, and may have it",
-	copyNotApplied: "has not come so far in the slot's log",
-	copyNoResponse: "does not answer, and may have it",
-}
-
-// sentenceBytesMax bounds the sentence in a peer's response.
-const sentenceBytesMax = 256
-
-// copyStatus is a parsed sentence. The zero value has the state copyFinal.
-type copyStatus struct {
-	state copyState
-	// unknownSentence is the original sentence if state is copyUnknown, so that operators still see it.
-	unknownSentence string
-}
-
-// parseCopyStatus parses the sentence in a peer's response.
-func parseCopyStatus(sentence string) copyStatus {
-	if i := slices.Index(copySentences[:], sentence); i >= 0 {
-		return copyStatus{state: copyState(i)}
+// encodeCopy returns the response to a query for a damaged copy, in a slot of a level:
+//
+//	[state], records
+func encodeCopy(level int, state copyState, records []byte) []byte {
+	if level < feature.CopyStates {
+		return encodeLevel12Copy(state, records)
 	}
-	return copyStatus{state: copyUnknown, unknownSentence: sentence}
+	var w msgpack.Writer
+	w.ArrayLen(1)
+	w.Uint64(uint64(state))
+	w.Bytes(records)
+	return w.Body()
 }
 
-// String returns the sentence for the wire and for operators. It is the inverse of parseCopyStatus.
-func (c copyStatus) String() string {
-	if c.state == copyUnknown {
-		return c.unknownSentence
+// decodeCopy is the inverse of encodeCopy. The records share memory with the response.
+func decodeCopy(response []byte) (state copyState, records []byte, err error) {
+	r := msgpack.NewReader(response)
+	r.ArrayExactly(1)
+	if r.Err() != nil {
+		return decodeLevel12Copy(response)
 	}
-	return copySentences[c.state]
+	state = copyState(r.Uint8())
+	records = r.Bytes(segmentBytesMax)
+	return state, records, r.Finish()
 }
 
 // possibleHolder is a host that has not supplied an intact copy of a segment, but may have one.
 type possibleHolder struct {
 	hostID string
-	status copyStatus
+	state  copyState
 }
 
 // String tells operators why the host may have the segment.
-func (h possibleHolder) String() string { return h.hostID + " " + h.status.String() }
+func (h possibleHolder) String() string {
+	switch h.state {
+	case copyWasIntact:
+		return h.hostID + " had it after its start, and may find it in its log or on its disk when it is started again"
+	case copyDiskHangs:
+		return h.hostID + " gets no answer from its disk, and may have it"
+	case copyNotApplied:
+		return h.hostID + " has not come so far in the slot's log"
+	case copyNoResponse:
+		return h.hostID + " does not answer, and may have it"
+	}
+	return fmt.Sprintf("%s reports the unknown state %d, and may have it", h.hostID, h.state)
+}

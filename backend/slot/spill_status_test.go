@@ -4,37 +4,27 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level"
 )
 
-// Hosts of other releases send and compare exactly these sentences, so the table spells them out.
-func TestTheSentencesOfAllReleasesAreParsedAndKeepTheirBytes(t *testing.T) {
-	for _, c := range []struct {
-		sentence     string
-		state        copyState
-		confirmsLoss bool // as the status of a possible holder
-	}{
-		{"had it after its start, and may find it in its log or on its disk when it is started again", copyWasIntact, true},
-		{"gets no answer from its disk, and may have it", copyDiskHangs, false},
-		{"has not come so far in the slot's log", copyNotApplied, false},
-		{"does not answer, and may have it", copyNoResponse, false},
-		{"has a reason that a later release has added", copyUnknown, false},
-		{"had it", copyUnknown, false},
-		{" ", copyUnknown, false},
-	} {
-		status := parseCopyStatus(c.sentence)
-		require.Equal(t, c.state, status.state, c.sentence)
-		require.Equal(t, c.sentence, status.String())
+func TestOnlyAHostThatHadAnIntactCopyConfirmsALoss(t *testing.T) {
+	const ofALaterRelease = copyNoResponse + 1
+	for _, sent := range []copyState{copyWasIntact, copyDiskHangs, copyNotApplied, copyNoResponse, ofALaterRelease} {
+		response := encodeCopy(level.Newest, sent, []byte("r"))
+		require.Equal(t, []byte{0x91, byte(sent), 0xc4, 1, 'r'}, response)
+		state, records, err := decodeCopy(response)
+		require.NoError(t, err)
+		require.Equal(t, sent, state)
+		require.Equal(t, "r", string(records))
 
-		damaged := damagedSegment{possibleHolders: []possibleHolder{{hostID: "h1", status: status}}}
-		require.Equal(t, []string{"h1 " + c.sentence}, damaged.describeHolders())
-		require.Equal(t, c.confirmsLoss, damaged.confirmed(), c.sentence)
+		damaged := damagedSegment{possibleHolders: []possibleHolder{{hostID: "h1", state: state}}}
+		require.Equal(t, sent == copyWasIntact, damaged.confirmed(), "state %d", sent)
+		require.Len(t, damaged.describeHolders(), 1)
 	}
 }
 
-func TestAnEmptySentenceMeansThatAReplicaHasNothingMore(t *testing.T) {
-	require.Equal(t, copyStatus{state: copyFinal}, parseCopyStatus(""))
-	require.Empty(t, copyStatus{}.String())
-
+func TestALossIsConfirmedIfNoHostMayHaveMore(t *testing.T) {
 	var damaged damagedSegment
 	require.True(t, damaged.confirmed())
 	require.Nil(t, damaged.describeHolders())

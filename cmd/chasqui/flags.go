@@ -23,8 +23,8 @@ import (
 	"chasqui/node/identity"
 	"chasqui/node/level"
 	"chasqui/node/rpc"
-	"chasqui/node/textfile"
 	"chasqui/node/secure"
+	"chasqui/node/textfile"
 )
 
 // commandLine is the command line. Each field with the tag cmd is a command, defined in the file or the package of its

@@ -114,7 +114,7 @@ var (
 	// WrongMethod means that a webhook was not sent as a POST (docs/webhooks.md).
 	WrongMethod = &Kind{"MethodNotAllowed", "MethodNotAllowed", 405, true}
 	// Unavailable means that the cluster cannot execute the request now, for example for lack of a quorum, memory or disk
-	// space. Retry it. If the message says "may or may not have taken effect", a retried send can create a duplicate.
+	// space. Retry it. Unless the header `Chasqui-Outcome` is `not-carried-out`, a retried send can create a duplicate.
 	Unavailable = &Kind{"ServiceUnavailable", "ServiceUnavailable", 503, false}
 	// InternalFailure means that the request hit a bug in chasqui. Report it, with the frontend's log lines for
 	// the request ID.
@@ -125,10 +125,26 @@ var (
 type Error struct {
 	Kind    *Kind
 	Message string
+	// Reason is the part of Message that says why a value is invalid. It does not quote the request, so operators may see
+	// it. It is "" if Message has no such part.
+	Reason string
+	// Outcome is stated for the kind Unavailable.
+	Outcome protocol.Outcome
 }
 
 // New returns an error of a kind.
-func New(kind *Kind, message string) *Error { return &Error{kind, message} }
+func New(kind *Kind, message string) *Error { return &Error{Kind: kind, Message: message} }
+
+// Because returns an error whose message ends with a reason, in the manner of AWS.
+func Because(kind *Kind, message, reason string) *Error {
+	return &Error{Kind: kind, Message: message + " Reason: " + reason, Reason: reason}
+}
+
+// NotCarriedOut returns an error of the kind Unavailable, for a request that has certainly not taken effect, and never
+// will. The manual tells users to look for "not carried out" in the message.
+func NotCarriedOut(message string) *Error {
+	return &Error{Kind: Unavailable, Message: message, Outcome: protocol.OutcomeNotCarriedOut}
+}
 
 // Error returns the error's type and message.
 func (e *Error) Error() string { return e.Kind.Type + ": " + e.Message }
@@ -137,7 +153,7 @@ func (e *Error) Error() string { return e.Kind.Type + ": " + e.Message }
 func (e *Error) Fault() protocol.Fault {
 	// The message may quote a header, which can have any bytes.
 	f := protocol.Fault{Type: e.Kind.Type, Code: e.Kind.Code, Message: strings.ToValidUTF8(e.Message, "\ufffd"),
-		Sender: e.Kind.Sender, Status: e.Kind.Status, UnknownOutcome: e == ErrUnknownOutcome,
+		Sender: e.Kind.Sender, Status: e.Kind.Status, Outcome: e.Outcome,
 		Temporary: e.Kind.Throttles() || e.Kind == Unavailable || e.Kind == RequestTimeout}
 	if e.Kind == QueueDoesNotExist {
 		f.QueryMessage = noQueueInQuery
@@ -145,12 +161,14 @@ func (e *Error) Fault() protocol.Fault {
 	return f
 }
 
-// EntryFault is Fault for an entry of a batch. Clients drop an entry for which the sender is at fault, and look for the
-// words "not carried out" in the others.
+// EntryFault is Fault for an entry of a batch. Clients drop an entry for which the sender is at fault, so a temporary
+// error must not blame the sender.
 func (e *Error) EntryFault() protocol.Fault {
 	f := e.Fault()
 	if f.Temporary && f.Sender {
-		f.Sender, f.Message = false, f.Message+" The entry was not carried out."
+		f.Sender = false
+		f.Message += " The entry was not carried out."
+		f.Outcome = protocol.OutcomeNotCarriedOut
 	}
 	return f
 }
@@ -168,10 +186,10 @@ type Convertible interface {
 // Errors for which the service is at fault.
 var (
 	// ErrNotDone is for requests that have certainly not taken effect, and never will.
-	ErrNotDone = New(Unavailable, "The service is not available now. The request was not carried out. Try again.")
+	ErrNotDone = NotCarriedOut("The service is not available now. The request was not carried out. Try again.")
 	// ErrUnknownOutcome is for all other requests that may succeed when they are repeated.
-	ErrUnknownOutcome = New(Unavailable,
-		"The service could not complete the request in time; it may or may not have taken effect. Try again.")
+	ErrUnknownOutcome = &Error{Kind: Unavailable, Outcome: protocol.OutcomeUnknown,
+		Message: "The service could not complete the request in time; it may or may not have taken effect. Try again."}
 	// ErrInternal is for bugs.
 	ErrInternal = New(InternalFailure, "The request could not be completed because of an internal error.")
 )
@@ -179,10 +197,10 @@ var (
 // InvalidAttribute says that an attribute cannot have a value. reason may be "".
 func InvalidAttribute(name, reason string) error {
 	message := "Invalid value for the parameter " + name + "."
-	if reason != "" {
-		message += " Reason: " + reason
+	if reason == "" {
+		return New(InvalidAttributeValue, message)
 	}
-	return New(InvalidAttributeValue, message)
+	return Because(InvalidAttributeValue, message, reason)
 }
 
 // MissingResource says that the ARN in a parameter names nothing.
@@ -191,5 +209,5 @@ func MissingResource(parameter string) error {
 }
 
 // ErrNoAudit refuses an action whose only audit record would be a line of a log that is not written.
-var ErrNoAudit = New(Unavailable, "The request was not carried out, because its audit record cannot be written. "+
+var ErrNoAudit = NotCarriedOut("The request was not carried out, because its audit record cannot be written. " +
 	"Try again later.")

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/textfile"
 )
@@ -104,7 +105,7 @@ func Load(disk node.Disk, name string) (*Keyring, error) {
 		keyring, err = Parse(string(content))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read keyring %s: %w", name, err)
+		return nil, fmt.Errorf("read keyring %s: %w%s", name, err, exitcause.FileTag(name))
 	}
 	return keyring, nil
 }

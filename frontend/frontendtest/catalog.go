@@ -31,6 +31,8 @@ func (w *World) Apply(command *catalog.Command) (*catalog.Queue, error) {
 		return nil, metadata.ErrPurgeInProgress
 	case catalog.InvalidAttribute:
 		return nil, &metadata.InvalidAttributeError{Attribute: result.Attribute, Reason: result.Detail}
+	case catalog.NoSuchTarget:
+		return nil, metadata.ErrMissingTarget
 	case catalog.TooManyTags:
 		return nil, metadata.ErrTooManyTags
 	case catalog.Conflict:

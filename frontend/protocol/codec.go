@@ -52,8 +52,8 @@ type Fault struct {
 	Sender bool
 	// Status is the HTTP status.
 	Status int
-	// UnknownOutcome is true if the request may have taken effect. The field is not sent to clients.
-	UnknownOutcome bool
+	// Outcome says whether the request has had an effect. Clients get it in OutcomeHeader.
+	Outcome Outcome
 	// Temporary is true if clients should retry the request unchanged.
 	Temporary bool
 }

@@ -219,7 +219,7 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		b.noteReport(n, c.nowMs)
 		return &Result{}
 	case SeriesBegun:
-		return b.beginSeries(n.turnID())
+		return b.beginSeries(n.turnID(), c.Level)
 	case TurnHeld, TurnEnded:
 		return b.Turns.applyNote(n)
 	case BackupMade:
@@ -257,7 +257,7 @@ func (c *Catalog) beginRestore(id uint64) {
 	if c.Level >= feature.DatedBackups {
 		b.LatestMs = 0 // the backups so far lack the restored queues
 	}
-	b.invalidateReports("its backups are from before the restore into this cluster")
+	b.invalidateReports(InvalidatedByRestore, c.Level)
 	b.RestoredID = id
 	b.RestoredMs = c.nowMs
 	b.FilledQueues = nil

@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -17,9 +18,11 @@ import (
 type BackupReport struct {
 	// Destination and Machine identify the report.
 	Destination, Machine string
-	// Backup is the ID of the backup that a restore would use. If it is 0, Problem says why there is none.
+	// Backup is the ID of the backup that a restore would use. If it is 0, Explain says why there is none.
 	Backup  uint64
 	Problem string
+	// Invalidation is set instead of Problem if the catalog has invalidated the report (feature.UnreplicatedTexts).
+	Invalidation Invalidation
 	// Serial is the serial number of the newest intact backup, which is its position in the series of scheduled backups.
 	// The value comes from the latest inspection that could read the destination.
 	Serial uint64
@@ -33,6 +36,35 @@ type BackupReport struct {
 	BeganMs, SeenMs, LostMs int64
 }
 
+// Invalidation is the reason why the catalog has invalidated a report. The numbers are part of the snapshot and RPC
+// formats.
+type Invalidation uint8
+
+// The reasons.
+const (
+	NotInvalidated Invalidation = iota
+	InvalidatedByRestore
+	InvalidatedByNewSeries
+)
+
+// Explain says why the report has no backup. It returns "" if the destination is simply empty.
+func (r *BackupReport) Explain() string {
+	switch r.Invalidation {
+	case InvalidatedByRestore:
+		return "its backups are from before the restore into this cluster"
+	case InvalidatedByNewSeries:
+		return "it has no backup of the new series yet"
+	}
+	return r.Problem
+}
+
+// withText returns the report in the form of the levels below feature.UnreplicatedTexts, which have no Invalidation.
+func (r BackupReport) withText() BackupReport {
+	r.Problem = r.Explain()
+	r.Invalidation = NotInvalidated
+	return r
+}
+
 const (
 	// BackupReportsMax bounds Backups.Reports. The oldest report is forgotten first.
 	BackupReportsMax = 32
@@ -42,7 +74,10 @@ const (
 
 // Fields implements msgpack.Record.
 func (r *BackupReport) Fields(f *msgpack.Fields) {
-	f.Begin(10)
+	if !f.ReaderKnows(feature.UnreplicatedTexts) {
+		r = new(r.withText())
+	}
+	optional := f.Begin(10, r.Invalidation != NotInvalidated)
 	f.Cut(&r.Destination, BackupReportBytesMax)
 	f.Cut(&r.Machine, BackupReportBytesMax)
 	f.Uint64(&r.Backup)
@@ -53,6 +88,9 @@ func (r *BackupReport) Fields(f *msgpack.Fields) {
 	f.Int64(&r.BeganMs)
 	f.Int64(&r.SeenMs)
 	f.Int64(&r.LostMs)
+	if optional > 0 {
+		msgpack.Number(f, &r.Invalidation, uint64(InvalidatedByNewSeries))
+	}
 }
 
 // fromSchedule reports whether the report comes from a host with a backup schedule, and not from a single command.
@@ -144,14 +182,18 @@ func (b *Backups) noteReport(n *BackupNote, nowMs int64) {
 	b.LatestMs = newestBeganMs(b.CurrentReports(nowMs))
 }
 
-// invalidateReports marks all reports as having no usable backup. reason becomes their Problem.
-func (b *Backups) invalidateReports(reason string) {
+// invalidateReports marks all reports as having no usable backup.
+func (b *Backups) invalidateReports(reason Invalidation, level int) {
 	b.Reports = slices.Clone(b.Reports)
 	for i := range b.Reports {
 		r := &b.Reports[i]
 		r.Backup = 0
 		r.BeganMs = 0
 		r.Serial = 0
-		r.Problem = reason
+		r.Problem = ""
+		r.Invalidation = reason
+		if level < feature.UnreplicatedTexts {
+			*r = r.withText()
+		}
 	}
 }

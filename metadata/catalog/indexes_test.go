@@ -45,13 +45,15 @@ func (c *Catalog) checkCounts() error {
 }
 
 func (m *resultCache) checkIndexes() error {
-	bytes := 0
+	bytes, detailBytes := 0, 0
 	for _, r := range selfcheck.List(m.byAge.Ascend) {
 		bytes += r.result.size()
+		detailBytes += r.result.detailSize()
 	}
 	return cmp.Or(
 		checkIndex("results by request id", m.byID, m.byAge, func(*cachedResult) bool { return true }),
 		selfcheck.Same("bytes of results", m.bytes, bytes),
+		selfcheck.Same("bytes of details", m.detailBytes, detailBytes),
 	)
 }
 

@@ -14,7 +14,7 @@ func checkTarget(a *Attributes) *Result {
 	if a.RedrivePolicy != MissingTarget {
 		return nil
 	}
-	return &Result{Code: InvalidAttribute, Attribute: "RedrivePolicy", Detail: MissingTarget}
+	return &Result{Code: NoSuchTarget}
 }
 
 // SamePolicy reports whether CreateQueue takes two policies in canonical form for the same.

@@ -13,6 +13,9 @@ import (
 // This file makes retries idempotent. The catalog caches the result of each command under its request ID. If a client
 // retries a command because the response was lost, it gets the cached result, and the command is not executed again.
 // The cache is part of the replicated state, so it survives a change of leader.
+//
+// From feature.UnreplicatedTexts on, that excludes Result.Detail, which a release may reword. A replica keeps these
+// texts in its memory, but they are in no snapshot or digest, and do not decide which results the cache drops.
 
 const (
 	// RequestKeep is how long a result stays in the cache, by the time in the Raft log entries. Clients stop retrying much
@@ -32,7 +35,9 @@ type resultCache struct {
 	byID       *btree.BTreeG[*cachedResult]
 	byAge      *btree.BTreeG[*cachedResult]
 	lastNumber uint64 // of the latest result
-	bytes      int    // the approximate size of all results
+	bytes      int    // the approximate size of all results, without their details
+	// detailBytes is the size of their details. RequestsMax bounds it.
+	detailBytes int
 }
 
 // cachedResult is the result of one command. It is immutable.
@@ -71,23 +76,44 @@ func (m *resultCache) remember(nowMs int64, id RequestID, result *Result, level 
 	}
 	m.lastNumber++
 	m.add(&cachedResult{id: id, number: m.lastNumber, appliedMs: nowMs, result: result})
-	for m.byAge.Len() > RequestsMax || (level >= feature.RequestBytesLimit && m.bytes > requestBytesMax) {
+	for m.byAge.Len() > RequestsMax || (level >= feature.RequestBytesLimit && m.countedBytes(level) > requestBytesMax) {
 		m.forgetOldest()
 	}
+}
+
+// countedBytes returns the size that counts against requestBytesMax.
+func (m *resultCache) countedBytes(level int) int {
+	if level < feature.UnreplicatedTexts {
+		return m.bytes + m.detailBytes
+	}
+	return m.bytes
+}
+
+// replicated returns the part of a cached result that a snapshot has.
+func (r *cachedResult) replicated(level int) *cachedResult {
+	if level < feature.UnreplicatedTexts || r.result.Detail == "" {
+		return r
+	}
+	result := *r.result
+	result.Detail = ""
+	return &cachedResult{id: r.id, number: r.number, appliedMs: r.appliedMs, result: &result}
 }
 
 func (m *resultCache) add(r *cachedResult) {
 	m.byID.ReplaceOrInsert(r)
 	m.byAge.ReplaceOrInsert(r)
 	m.bytes += r.result.size()
+	m.detailBytes += r.result.detailSize()
 }
 
-// size returns roughly how much memory the strings of a result take.
-func (r *Result) size() int {
-	// Snapshots truncate Detail, and the size must be the same on a replica that was restored from a snapshot.
-	size := min(len(r.Detail), detailBytesMax)
+// detailSize returns the length of Detail. Snapshots truncate it, and the size must be the same on a replica that was
+// restored from a snapshot.
+func (r *Result) detailSize() int { return min(len(r.Detail), detailBytesMax) }
+
+// size returns roughly how much memory the strings in the queue's record take.
+func (r *Result) size() (size int) {
 	if r.Queue == nil {
-		return size
+		return 0
 	}
 	for i := range attributeTable {
 		if text := attributeTable[i].stringField(&r.Queue.Attributes); text != nil {
@@ -115,5 +141,6 @@ func (m *resultCache) forgetOldest() {
 	if oldest, ok := m.byAge.DeleteMin(); ok {
 		m.byID.Delete(oldest)
 		m.bytes -= oldest.result.size()
+		m.detailBytes -= oldest.result.detailSize()
 	}
 }

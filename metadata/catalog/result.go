@@ -53,14 +53,16 @@ const (
 	TooManyKeys Code = 18
 	// KeyRevoked: the key with which a host tries to join was revoked, so the host needs a new key.
 	KeyRevoked Code = 19
+	// NoSuchTarget: the command's only mistake is that its RedrivePolicy is MissingTarget.
+	NoSuchTarget Code = 20
 
-	codeMax = KeyRevoked
+	codeMax = NoSuchTarget
 )
 
 var codeNames = [...]string{"ok", "queue exists", "no such queue", "deleted recently", "purge in progress",
 	"invalid attribute", "too many tags", "not ready", "limit reached", "wrong incarnation", "already assigned",
 	"bad command", "conflict", "protected", "not restorable", "identity exists", "no such identity", "in use",
-	"too many keys", "key revoked"}
+	"too many keys", "key revoked", "no such target"}
 
 // String returns the code's name.
 func (c Code) String() string {
@@ -80,8 +82,8 @@ type Result struct {
 	Attribute string
 	// Detail explains the code to a person. It is "" if the code needs no explanation.
 	//
-	// The texts must not be reworded without a new level. Their length decides which results the cache drops
-	// (requests.go), and replicas of different releases must drop the same ones.
+	// It is not replicated state, so code must not depend on it (requests.go). Below feature.UnreplicatedTexts it is, so
+	// the texts must not be reworded as long as this binary runs beside a release of such a level.
 	Detail string
 }
 

@@ -172,7 +172,10 @@ func (c *Catalog) writeDataFrames(f *frameWriter) {
 	writeTree(f, frameTombstone, c.tombstones)
 	writeTree(f, frameIdentity, c.identities.changes)
 	writeTree(f, frameDataKey, c.dataKeys)
-	writeTree(f, frameRequest, c.results.byAge)
+	c.results.byAge.Ascend(func(r *cachedResult) bool {
+		f.frame(frameRequest, r.replicated(c.Level))
+		return f.err == nil
+	})
 	c.trail.events.Ascend(func(r *encodedEvent) bool {
 		f.encodedFrame(frameEvent, r.record)
 		return f.err == nil

@@ -235,13 +235,13 @@ func (*fakeReplica) NowMs() int64 { return fakeNow }
 
 func (*fakeReplica) AheadOfClocks() (time.Duration, bool) { return 0, true }
 
-func (r *fakeReplica) LeaderHint() string {
+func (r *fakeReplica) LeaderHint() rpc.Hint {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()
 	if r.cluster.leader < 0 || r.cluster.leader == r.self {
-		return ""
+		return rpc.Hint{}
 	}
-	return fmt.Sprintf("meta-%d %s", r.cluster.leader, metaAddress(r.cluster.leader))
+	return rpc.Hint{HostID: fmt.Sprintf("meta-%d", r.cluster.leader), Address: metaAddress(r.cluster.leader)}
 }
 
 func (r *fakeReplica) Status() replicas.Status {

@@ -25,8 +25,8 @@ type replica interface {
 	// ReadBarrier returns nil once everything that was acknowledged before the call is applied on this host.
 	ReadBarrier(ctx context.Context) error
 	IsLeader() bool
-	// LeaderHint returns "hostID address" of the leader, or "" if no other host is known to lead.
-	LeaderHint() string
+	// LeaderHint names the leader, or returns the zero value if no other host is known to lead.
+	LeaderHint() rpc.Hint
 	// NowMs returns the group's replicated time in ms since 1970, which does not depend on a single host's clock.
 	NowMs() int64
 	// AheadOfClocks returns how far the replicated time is ahead of the clocks of a quorum, or 0 if that is unknown.
@@ -74,7 +74,7 @@ func (g *group) level() (level int) {
 }
 
 // propose replicates a command and returns its result. If the command needs a higher level than the catalog has, it is
-// not proposed, and the result is NotReady. Errors are *rpc.RemoteError.
+// not proposed, and the error has that level. Errors are *rpc.RemoteError.
 func (g *group) propose(ctx context.Context, command *catalog.Command) (*catalog.Result, error) {
 	needed := command.Level()
 	if g.level() < needed {
@@ -85,7 +85,7 @@ func (g *group) propose(ctx context.Context, command *catalog.Command) (*catalog
 	}
 	if g.level() < needed {
 		tooLow := &metadata.LevelError{Level: needed}
-		return &catalog.Result{Code: catalog.NotReady, Detail: tooLow.Error()}, nil
+		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: tooLow.Error(), NeededLevel: needed}
 	}
 
 	applied, err := g.replica.Propose(ctx, command.Encode())
@@ -143,7 +143,7 @@ const stalenessMax = 2 * time.Second
 // catalog of a host that has just restarted is empty, or as old as its snapshot.
 func (g *group) recentReadBarrier(ctx context.Context) error {
 	if !g.hasRecentQuorum() {
-		return &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: g.replica.LeaderHint()}
+		return &rpc.RemoteError{Code: rpc.CodeNotLeader, Leader: g.replica.LeaderHint()}
 	}
 	if term := g.replica.Status().Term; g.barrierTerm.Load() != term {
 		if err := g.readBarrier(ctx); err != nil {

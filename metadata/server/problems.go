@@ -89,8 +89,7 @@ func (s *Server) slotProblems(v *view, now time.Time) (problems []health.Problem
 		// slot has had a membership change. Changing is true while a change is in progress.
 		shrunkToOneReplica := slot.Changed && !slot.Changing() && len(slot.Replicas) == 1
 		if shrunkToOneReplica && s.cfg.Replicas > 1 && s.singleMachineStatus() == nil {
-			text := health.SoleReplicaText(slot.Replicas[0].HostID)
-			problems = append(problems, health.Problem{Code: health.ReplicaMissing, Subject: name, Text: text})
+			problems = append(problems, health.SoleReplica(name, slot.Replicas[0].HostID))
 		}
 
 		// The replicas report hashes of their state. Different hashes at the same log index mean that they have diverged.

@@ -7,6 +7,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/exitcause"
 	"chasqui/node/replicas"
 )
 
@@ -42,7 +43,7 @@ func (s *Server) registrationState(info *metadata.HeartbeatInfo) (registered *ca
 	// have both been sending heartbeats.
 	silentFor, overlap := s.compareProcesses(recorded, info)
 	if isRemovedDirectory(admin, &info.Host) {
-		return registered, metadata.RegistrationRefused, admin.Refusal()
+		return registered, metadata.RegistrationRefused, admin.Refusal() + exitcause.Removed.Tag()
 	}
 
 	// The host is new.
@@ -66,7 +67,8 @@ func (s *Server) registrationState(info *metadata.HeartbeatInfo) (registered *ca
 		return registered, metadata.RegistrationPending, ""
 	case !sameDirectory:
 		const advice = ". If the directory contains the host's key (the files host-key*), keep those files"
-		return registered, metadata.RegistrationRefused, registered.Refusal(info.Host.Incarnation) + advice
+		rejection = registered.Refusal(info.Host.Incarnation) + advice + exitcause.NeedsData.Tag()
+		return registered, metadata.RegistrationRefused, rejection
 	}
 
 	// The directory is the registered one. Check the process.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	"chasqui/metadata"
 	"chasqui/node"
@@ -24,15 +23,17 @@ func (s *Server) relay(ctx context.Context, info *metadata.HeartbeatInfo) *metad
 	if info.Accepted || !heard || node.Since(s.host.Clock, last.firstArrivedAt) < relayAfter {
 		return nil
 	}
-	_, leader, known := strings.Cut(s.replica.LeaderHint(), " ") // the hint is "hostID address"
-	if !known {
+	leader := s.replica.LeaderHint().Address
+	if leader == "" {
 		return nil
 	}
+	relayed := *info
+	relayed.Problems = info.Problems.ForLevel(s.level())
 
 	ctx, cancel := context.WithTimeout(ctx, metadata.RelayTimeout)
 	defer cancel()
 	response := new(metadata.HeartbeatResponse)
-	body, err := s.caller.Call(ctx, leader, metadata.MethodHeartbeat, msgpack.Encode(info))
+	body, err := s.caller.Call(ctx, leader, metadata.MethodHeartbeat, msgpack.Encode(&relayed))
 	if err == nil {
 		err = msgpack.Decode(body, response)
 	}

@@ -125,7 +125,7 @@ func remoteError(err error) error {
 	case errors.Is(err, metadata.ErrInvalidRequest) && errors.As(err, &remote):
 		return remote
 	}
-	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
+	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error(), NeededLevel: metadata.NeededLevel(err)}
 }
 
 // handleRouted serves a request that is wrapped in a metadata.Routed, which names its shard. It comes from a client

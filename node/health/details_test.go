@@ -2,31 +2,29 @@ package health
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// The texts are those that released versions send and read.
-func TestDetailsKeepTheirWireFormat(t *testing.T) {
-	for _, c := range []struct {
-		code    Code
-		failure RequestFailure
-		text    string
-	}{
-		{SendsFail, RequestFailure{ShareAll, "disk: no room"}, "All sends fail: disk: no room."},
-		{ReceivesFail, RequestFailure{ShareMost, "a"}, "Most receives fail: a."},
-		{SendsFail, RequestFailure{ShareSome, "a"}, "Some sends fail: a."},
-		{ReceivesFail, RequestFailure{}, "Receives fail."},
-	} {
-		require.Equal(t, c.text, c.failure.Text(c.code))
-		require.Equal(t, c.failure, Problem{Code: c.code, Text: c.text}.RequestFailure())
-		require.Zero(t, Problem{Code: DiskFull, Text: c.text}.RequestFailure())
+func TestAListKeepsTheDetailsOfItsProblems(t *testing.T) {
+	now := time.Unix(1, 0)
+	list := NewList(func() time.Time { return now })
+	list.SetProblem(SilentReplicas("slot-0", 3, []string{"a"}))
+	list.SetProblem(Link{From: "a", To: "b"}.Problem("b:1", "timed out"))
+	list.SetProblem(RequestFailure{ShareAll, "no\x1bspace"}.Problem(SendsFail, "q"))
+	now = now.Add(time.Hour)
+	want := map[Code]Details{
+		ReplicaMissing: {Hosts: []string{"a"}},
+		LinkBroken:     {Link: Link{From: "a", To: "b"}},
+		SendsFail:      {Failure: RequestFailure{ShareAll, "no space"}},
 	}
-	hosts := func(text string) []string { return Problem{Code: ReplicaMissing, Text: text}.ReplicaHosts() }
-	silent, sole := SilentReplicasText(5, []string{"a", "b"}), SoleReplicaText("a")
-	require.Equal(t, "3 of 5 replicas work: a and b does not answer the leader", silent)
-	require.Equal(t, []string{"a", "b"}, hosts(silent))
-	require.Equal(t, "only a has a copy; other hosts get one as soon as they are there", sole)
-	require.Equal(t, []string{"a"}, hosts(sole))
-	require.Nil(t, hosts("a text of a later version"))
+	for range 2 {
+		got := map[Code]Details{}
+		for _, p := range list.Problems() {
+			got[p.Code] = p.Details
+		}
+		require.Equal(t, want, got)
+		list.Replace(list.Problems())
+	}
 }

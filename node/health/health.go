@@ -6,7 +6,7 @@
 //   - [List.Note] says that something has just happened: a send was rejected. The problem ends by itself when it has
 //     not been noted for a while, so the caller need not clear it.
 //
-// A problem has a [Code] for scripts, a subject that it is about, and a sentence with the details. The code determines
+// A problem has a [Code] for scripts, a subject that it is about, and a sentence with the facts. The code determines
 // the severity and the advice (codes.go). A host returns its problems in response to a status request (package
 // node/hoststatus), and a backend host also sends them with its heartbeat. "chasqui status" shows them all.
 package health
@@ -38,8 +38,9 @@ type Problem struct {
 	// Subject is what the problem is about: a slot ("slot 3"), a host ("backend-2"), a folder ("journal"). It is "" if
 	// that is the reporting host as a whole.
 	Subject string
-	// Text is a sentence with the facts, for display. Only details.go may parse it.
-	Text string
+	// Text is a sentence with the facts, for display only.
+	Text    string
+	Details Details
 	// Age is how long the problem has lasted.
 	Age time.Duration
 }
@@ -62,8 +63,9 @@ type key struct {
 }
 
 type entry struct {
-	text  string
-	since time.Time
+	text    string
+	details Details
+	since   time.Time
 	// noted is when the problem was noted last; zero if it was set. keep is how long it stays after that.
 	noted time.Time
 	keep  time.Duration
@@ -76,12 +78,17 @@ func NewList(now func() time.Time) *List {
 
 // Set says that a problem is there. It stays until Clear. Setting it again only changes the text.
 func (l *List) Set(code Code, subject, text string) {
+	l.SetProblem(Problem{Code: code, Subject: subject, Text: text})
+}
+
+// SetProblem is Set for a problem with details. It ignores the Age.
+func (l *List) SetProblem(p Problem) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.add(code, subject, text, l.now()).noted = time.Time{}
+	l.add(p, l.now()).noted = time.Time{}
 }
 
 // Note says that a problem has just shown itself. It ends by itself some time after the last Note, or with Clear.
@@ -89,6 +96,11 @@ func (l *List) Note(code Code, subject, text string) { l.NoteFor(code.Keep(), co
 
 // NoteFor is Note for a problem that stays for another time than its code says.
 func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
+	l.NoteProblem(keep, Problem{Code: code, Subject: subject, Text: text})
+}
+
+// NoteProblem is NoteFor for a problem with details. It ignores the Age.
+func (l *List) NoteProblem(keep time.Duration, p Problem) {
 	if l == nil {
 		return
 	}
@@ -96,7 +108,7 @@ func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	defer l.mu.Unlock()
 	now := l.now()
 	l.expire(now)
-	e := l.add(code, subject, text, now)
+	e := l.add(p, now)
 	e.noted, e.keep = now, keep
 }
 
@@ -143,7 +155,7 @@ func (l *List) Replace(problems []Problem) {
 	before, now := l.present, l.now()
 	l.present = make(map[key]*entry, len(problems))
 	for _, p := range problems {
-		e := l.add(p.Code, p.Subject, p.Text, now.Add(-p.Age))
+		e := l.add(p, now.Add(-p.Age))
 		if old := before[key{p.Code, sanitize(p.Subject, SubjectMax)}]; old != nil {
 			e.since = old.since
 		}
@@ -151,16 +163,18 @@ func (l *List) Replace(problems []Problem) {
 }
 
 // add returns the entry of a problem, which began at since if it is new. l.mu is held.
-func (l *List) add(code Code, subject, text string, since time.Time) *entry {
-	k := key{code, sanitize(subject, SubjectMax)}
+func (l *List) add(p Problem, since time.Time) *entry {
+	k := key{p.Code, sanitize(p.Subject, SubjectMax)}
 	e := l.present[k]
 	if e == nil {
 		e = &entry{since: since}
-		if len(l.present) < ProblemsMax || code.DecidesCopies() && len(l.present) < storedMax {
+		if len(l.present) < ProblemsMax || p.Code.DecidesCopies() && len(l.present) < storedMax {
 			l.present[k] = e
 		}
 	}
-	e.text = sanitize(text, TextMax)
+	e.text = sanitize(p.Text, TextMax)
+	e.details = p.Details
+	e.details.Failure.Cause = sanitize(p.Details.Failure.Cause, TextMax)
 	return e
 }
 
@@ -188,7 +202,8 @@ func (l *List) Problems() []Problem {
 			continue
 		}
 		if e.hasLasted(k.code, now) {
-			problems = append(problems, Problem{Code: k.code, Subject: k.subject, Text: e.text, Age: now.Sub(e.since)})
+			p := Problem{Code: k.code, Subject: k.subject, Text: e.text, Details: e.details, Age: now.Sub(e.since)}
+			problems = append(problems, p)
 		}
 	}
 	slices.SortFunc(problems, compare)

@@ -30,7 +30,7 @@ func TestASetProblemLastsUntilItIsCleared(t *testing.T) {
 	l.Set(DiskFull, "journal", "4 MiB are free")
 	l.pass(time.Hour)
 	l.Set(DiskFull, "journal", "3 MiB are free")
-	require.Equal(t, []Problem{{DiskFull, "journal", "3 MiB are free", time.Hour}}, l.Problems())
+	require.Equal(t, []Problem{aged(DiskFull, "journal", "3 MiB are free", time.Hour)}, l.Problems())
 	l.Clear(DiskFull, "another")
 	require.Len(t, l.Problems(), 1)
 	l.Clear(DiskFull, "journal")
@@ -44,7 +44,7 @@ func TestANotedProblemEndsByItself(t *testing.T) {
 		l.Note(MemoryFull, "", "sends are refused")
 		l.pass(noteKeep)
 	}
-	require.Equal(t, []Problem{{MemoryFull, "", "sends are refused", 3 * noteKeep}}, l.Problems())
+	require.Equal(t, []Problem{aged(MemoryFull, "", "sends are refused", 3*noteKeep)}, l.Problems())
 	l.pass(1)
 	require.Empty(t, l.Problems())
 	l.Note(MemoryFull, "", "sends are refused")
@@ -73,18 +73,18 @@ func TestOneSlowWriteIsNoProblem(t *testing.T) {
 	l.pass(noteKeep)
 	require.Empty(t, l.Problems())
 	l.Note(SyncSlow, "journal", "a sync took 800 ms")
-	require.Equal(t, []Problem{{SyncSlow, "journal", "a sync took 800 ms", noteKeep}}, l.Problems())
+	require.Equal(t, []Problem{aged(SyncSlow, "journal", "a sync took 800 ms", noteKeep)}, l.Problems())
 }
 
 func TestReplaceKeepsTheBeginningOfWhatWasThere(t *testing.T) {
 	l := newTestList()
-	l.Replace([]Problem{{HostDown, "backend-1", "silent for 3 s", 3 * time.Second}, {NoLeader, "slot 1", "", 0}})
+	l.Replace([]Problem{aged(HostDown, "backend-1", "silent for 3 s", 3*time.Second), aged(NoLeader, "slot 1", "", 0)})
 	l.pass(time.Second)
-	l.Replace([]Problem{{HostDown, "backend-1", "silent for 4 s", 0}, {HostDown, "backend-2", "silent for 3 s",
-		3 * time.Second}})
+	l.Replace([]Problem{aged(HostDown, "backend-1", "silent for 4 s", 0),
+		aged(HostDown, "backend-2", "silent for 3 s", 3*time.Second)})
 	require.Equal(t, []Problem{
-		{HostDown, "backend-1", "silent for 4 s", 4 * time.Second}, {HostDown, "backend-2", "silent for 3 s",
-			3 * time.Second},
+		aged(HostDown, "backend-1", "silent for 4 s", 4*time.Second),
+		aged(HostDown, "backend-2", "silent for 3 s", 3*time.Second),
 	}, l.Problems())
 }
 
@@ -156,4 +156,8 @@ func TestProblemsWithTheSetupLeaveTheClusterHealthy(t *testing.T) {
 			require.True(t, code.waitsAt(code.Level()-1), "an earlier program would take %s for critical", code)
 		}
 	}
+}
+
+func aged(code Code, subject, text string, age time.Duration) Problem {
+	return Problem{Code: code, Subject: subject, Text: text, Age: age}
 }

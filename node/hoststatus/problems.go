@@ -5,16 +5,19 @@ import (
 	"time"
 
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
-// Problems is a list of problems on the wire: an array of [code, subject, text, age in ms]. Severity and remedy are not
-// sent: they go with the code.
+// Problems is a list of problems on the wire: an array of [code, subject, text, age in ms, details if there are any].
+// Severity and remedy are not sent: they go with the code.
 type Problems []health.Problem
 
 const (
 	problemFields = 4
 	codeMax       = 64
+	// hostsMax bounds health.Details.Hosts generously: a Raft group has at most a handful of members.
+	hostsMax = 64
 )
 
 // Fields encodes or decodes the list. Problems beyond health.ProblemsMax are left out.
@@ -25,13 +28,27 @@ func (p *Problems) Fields(f *msgpack.Fields) {
 		return !one.Code.Unhealthy() && !f.ReaderKnows(one.Code.Level())
 	})
 	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
-		f.Begin(4)
+		optional := f.Begin(4, !problem.Details.IsZero() && f.ReaderKnows(feature.ProblemDetails))
 		f.Cut((*string)(&problem.Code), codeMax)
 		f.Cut(&problem.Subject, health.SubjectMax)
 		f.Cut(&problem.Text, health.TextMax)
 		f.Duration(&problem.Age, time.Millisecond)
+		if optional > 0 {
+			detailsFields(f, &problem.Details)
+		} else if f.Reads() {
+			problem.Details = parseLevel12(problem.Code, problem.Text)
+		}
 	})
 	if f.Reads() {
 		*p = problems
 	}
+}
+
+func detailsFields(f *msgpack.Fields, d *health.Details) {
+	f.Begin(5)
+	msgpack.Number(f, &d.Failure.Share, uint64(health.ShareAll))
+	f.Cut(&d.Failure.Cause, health.TextMax)
+	msgpack.List(f, &d.Hosts, hostsMax, func(f *msgpack.Fields, id *string) { f.Cut(id, textMax) })
+	f.Cut(&d.Link.From, textMax)
+	f.Cut(&d.Link.To, textMax)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/wal"
 )
 
@@ -37,8 +38,9 @@ type TimeJumpError struct{ Known, Clock time.Time }
 // Error gives both times.
 func (e *TimeJumpError) Error() string {
 	const day = 24 * time.Hour
-	return fmt.Sprintf("the clock shows %s, which is %d days after this server last ran (%s)",
-		e.Clock.UTC().Format(time.RFC3339), e.Clock.Sub(e.Known)/day, e.Known.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("the clock shows %s, which is %d days after this server last ran (%s)%s",
+		e.Clock.UTC().Format(time.RFC3339), e.Clock.Sub(e.Known)/day, e.Known.UTC().Format(time.RFC3339),
+		exitcause.ClockJumped.Tag())
 }
 
 // jumpLimit rejects readings of this host's clock that are more than TimeJumpMax ahead. The zero value accepts all. It

@@ -28,11 +28,11 @@ var (
 // RemoteError converts an error of Submit, Propose or ReadBarrier into an RPC error for a client on another host. The
 // RPC error's code tells the client whether the operation may still take effect. The caller passes the code for an
 // unknown outcome as unknownOutcomeCode. hint names the leader, and is the result of Replica.LeaderHint.
-func RemoteError(err error, unknownOutcomeCode rpc.Code, hint string) *rpc.RemoteError {
+func RemoteError(err error, unknownOutcomeCode rpc.Code, hint rpc.Hint) *rpc.RemoteError {
 	code := unknownOutcomeCode
 	switch {
 	case errors.Is(err, ErrNotLeader):
-		return &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: hint}
+		return &rpc.RemoteError{Code: rpc.CodeNotLeader, Leader: hint}
 	case errors.Is(err, ErrOverloaded):
 		code = rpc.CodeOverloaded
 	case errors.Is(err, ErrExpired):

@@ -29,16 +29,17 @@ func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
 	r.followersBehind.Store(new(slices.Concat(silent, stuck)))
 
 	problems := r.groups.host.Problems
-	report := func(code health.Code, hosts []string, text string) {
+	report := func(hosts []string, problem health.Problem) {
 		if len(hosts) == 0 {
-			problems.Clear(code, r.cfg.Name)
+			problems.Clear(problem.Code, problem.Subject)
 			return
 		}
-		problems.Set(code, r.cfg.Name, text)
+		problems.SetProblem(problem)
 	}
 	voters := 1 + len(current) // including the leader
-	report(health.ReplicaMissing, silent, health.SilentReplicasText(voters, silent))
-	report(health.FollowerLags, stuck, strings.Join(stuck, " and ")+" lags behind the leader and is not catching up")
+	report(silent, health.SilentReplicas(r.cfg.Name, voters, silent))
+	lagText := strings.Join(stuck, " and ") + " lags behind the leader and is not catching up"
+	report(stuck, health.Problem{Code: health.FollowerLags, Subject: r.cfg.Name, Text: lagText})
 	return current
 }
 

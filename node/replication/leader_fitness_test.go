@@ -68,7 +68,7 @@ func (c *faultyCluster) slow(delay time.Duration, hosts ...int) {
 func (c *faultyCluster) work(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		for _, h := range c.hosts {
-			if h.running && h.replica.LeaderHint() == "" {
+			if h.running && h.replica.LeaderHint().Address == "" {
 				h.replica.Submit(Operation{Data: []byte("work"), Done: func(any, error) {}})
 			}
 		}

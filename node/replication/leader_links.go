@@ -171,7 +171,7 @@ func (l *linkMonitor) beginRound(self string, addresses map[string]string) (prob
 		peer.broken = peer.fault() != "" && isRunning
 		ends := health.Link{From: self, To: id}
 		if peer.broken {
-			problems.Set(health.LinkBroken, ends.Subject(), ends.Text(address, peer.fault()))
+			problems.SetProblem(ends.Problem(address, peer.fault()))
 		} else {
 			problems.Clear(health.LinkBroken, ends.Subject())
 		}

@@ -404,7 +404,7 @@ func TestClientsLearnWhatMayHaveHappened(t *testing.T) {
 			for _, uncertain := range []rpc.Code{rpc.CodeUnknownOutcome, rpc.CodeUnavailable} {
 				want := test.want
 				want = cmp.Or(want, uncertain)
-				require.Equal(t, want, RemoteError(test.err, uncertain, "").Code, "%v", test.err)
+				require.Equal(t, want, RemoteError(test.err, uncertain, rpc.Hint{}).Code, "%v", test.err)
 			}
 		}
 		c := newTestCluster(t, 3, testConfig())
@@ -413,7 +413,7 @@ func TestClientsLearnWhatMayHaveHappened(t *testing.T) {
 		for _, h := range c.hosts {
 			if h != leader {
 				eventually(t, "a follower knows the leader", func() bool {
-					return h.replica.LeaderHint() == leader.id+" "+leader.address.Load().(string)
+					return h.replica.LeaderHint() == rpc.Hint{HostID: leader.id, Address: leader.address.Load().(string)}
 				})
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node/replicas"
+	"chasqui/node/rpc"
 )
 
 // This file has the read-only accessors of a replica: its role, its leader, its time and its progress.
@@ -41,20 +42,20 @@ func (r *Replica) LeaderName() MemberName {
 	return ""
 }
 
-// LeaderHint returns the group's leader as "hostID address", to redirect a client that has called this host. It returns
-// "" unless another host is known to lead, because a host that has just lost the leadership must not name itself.
-func (r *Replica) LeaderHint() string {
+// LeaderHint names the group's leader, to redirect a client that has called this host. It returns the zero value unless
+// another host is known to lead, because a host that has just lost the leadership must not name itself.
+func (r *Replica) LeaderHint() rpc.Hint {
 	id, ok := r.Leader()
 	if !ok || id == r.cfg.HostID {
-		return ""
+		return rpc.Hint{}
 	}
 	address, err := r.groups.address(&r.cfg, id)
 	if err != nil {
-		return ""
+		return rpc.Hint{}
 	}
 	// The client may have called this host because it cannot connect to the leader, so probe the link to the leader.
 	r.groups.links.markSuspect(id)
-	return id + " " + address
+	return rpc.Hint{HostID: id, Address: address}
 }
 
 // NowMs returns the group's replicated time in milliseconds since 1970: the timestamp that this host would put on a log

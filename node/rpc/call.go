@@ -159,7 +159,7 @@ func (c *Call) encodeAndAppend(encode func() []byte) (retry deferredFrame) {
 
 // responseFrame is the content of the frame that responds to a call.
 type responseFrame struct {
-	kind frameType // frameResponse or frameError
+	kind frameType // frameResponse, frameError or frameDetailedError
 	code uint16    // the Code of an error; otherwise 0
 	body []byte
 }
@@ -169,24 +169,14 @@ func (c *Call) successResponse(body []byte) responseFrame {
 	size := headerBytes + len(body)
 	limit := c.conn.config.MaxFrameBytes
 	if size > limit {
-		return errorResponse(errorf(CodeInternal, "response of %d bytes, the limit is %d", size, limit))
+		return errorResponse(errorf(CodeInternal, "response of %d bytes, the limit is %d", size, limit), c.CallerLevel())
 	}
 	return responseFrame{kind: frameResponse, body: body}
 }
 
-// Fail responds with an error. If err wraps a *RemoteError, the caller gets that error's code and message. Any other
+// Fail responds with an error. If err wraps a *RemoteError, the caller gets that error with all its fields. Any other
 // error is sent as CodeInternal, with its text.
-func (c *Call) Fail(err error) { c.respond(errorResponse(err)) }
-
-// errorResponse returns the frame that responds with err.
-func errorResponse(err error) responseFrame {
-	remote := &RemoteError{Code: CodeInternal}
-	if !errors.As(err, &remote) {
-		remote.Message = err.Error()
-	}
-	message := remote.Message[:min(len(remote.Message), ErrorMessageBytesMax)]
-	return responseFrame{kind: frameError, code: uint16(remote.Code), body: []byte(message)}
-}
+func (c *Call) Fail(err error) { c.respond(errorResponse(err, c.CallerLevel())) }
 
 // respond completes the call, and appends its response to the write buffer. If the buffer overflows, the client is not
 // reading its responses, and the connection is closed.

@@ -283,6 +283,9 @@ func (c *clientConn) giveUpLocked(id uint64, call pendingCall, cause error) erro
 
 // readResponses delivers responses to their callers until the connection fails, and returns the reason.
 func (c *clientConn) readResponses(r *bufio.Reader) error {
+	c.mu.Lock()
+	serverLevel := c.serverLevels.Newest
+	c.mu.Unlock()
 	for {
 		f, err := readFrame(r, c.config.MaxFrameBytes)
 		if err != nil {
@@ -297,9 +300,17 @@ func (c *clientConn) readResponses(r *bufio.Reader) error {
 			c.mu.Unlock()
 			continue
 		}
-		if f.kind != frameResponse && f.kind != frameError {
+		if f.kind != frameResponse && f.kind != frameError && f.kind != frameDetailedError {
 			c.host.Log.Warn("rpc server sent a frame that only clients send", "type", f.kind)
 			return fmt.Errorf("read: %w: type %d from a server", errBadFrame, f.kind)
+		}
+		var remote *RemoteError
+		if f.kind != frameResponse {
+			remote, err = f.remoteError(serverLevel)
+			if err != nil {
+				c.host.Log.Warn("rpc server sent a bad frame", "error", err)
+				return fmt.Errorf("read: %w", err)
+			}
 		}
 		c.mu.Lock()
 		call, ok := c.calls[f.id]
@@ -311,7 +322,7 @@ func (c *clientConn) readResponses(r *bufio.Reader) error {
 		case f.kind == frameResponse:
 			call.finish(f.body, nil)
 		default:
-			call.finish(nil, f.remoteError())
+			call.finish(nil, remote)
 		}
 	}
 }

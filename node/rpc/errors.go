@@ -78,8 +78,8 @@ type Code uint16
 const (
 	// CodeInternal is any error that has no code of its own.
 	CodeInternal Code = 1
-	// CodeNotLeader means the call was not executed because this host is not the Raft leader. The error's message names
-	// the leader as "hostID address", or is empty if the leader is not known.
+	// CodeNotLeader means the call was not executed because this host is not the Raft leader. RemoteError.Leader
+	// names the leader, if it is known.
 	CodeNotLeader Code = 2
 	// CodeOverloaded means the call was not executed because a limit was reached.
 	CodeOverloaded Code = 3
@@ -105,12 +105,23 @@ const (
 
 // RemoteError is an error that a handler returned. Find it with errors.As.
 type RemoteError struct {
-	Code    Code
-	Message string // truncated to ErrorMessageBytesMax on the wire
+	Code Code
+	// Message is for people. It is truncated to ErrorMessageBytesMax on the wire.
+	Message string
+	// Leader may be set with CodeNotLeader.
+	Leader Hint
+	// NeededLevel is set with CodeUnavailable if the call needs a higher level (package level) than the cluster has.
+	NeededLevel int
 }
+
+// Hint names the leader of a Raft group. The zero value means that the leader is not known.
+type Hint struct{ HostID, Address string }
 
 // Error returns the code and the message.
 func (e *RemoteError) Error() string {
+	if e.Leader != (Hint{}) {
+		return fmt.Sprintf("remote error %d: the leader is %s at %s", e.Code, e.Leader.HostID, e.Leader.Address)
+	}
 	return fmt.Sprintf("remote error %d: %s", e.Code, e.Message)
 }
 

@@ -42,6 +42,7 @@ import (
 //	error      server to client    the Code    0                       message, UTF-8
 //	cancel     client to server    0           0                       none; the caller has abandoned that request
 //	ping       both                0           0                       none; request id is 0
+//	detailed   server to client    the Code    0                       an error with further fields (errorframe.go)
 const (
 	helloBytes  = 8
 	headerBytes = 23
@@ -67,6 +68,7 @@ const (
 	frameError
 	frameCancel
 	framePing
+	frameDetailedError
 )
 
 var (
@@ -82,11 +84,6 @@ type frame struct {
 	remainingMS uint32
 	body        []byte // not shared with any other frame; nil if empty
 	bodyCRC     uint32 // its CRC-32C
-}
-
-// remoteError returns the content of an error frame, whose method field holds the error code.
-func (f frame) remoteError() *RemoteError {
-	return &RemoteError{Code: Code(f.method), Message: string(f.body)}
 }
 
 // header is the first headerBytes bytes of a frame.
@@ -167,7 +164,7 @@ func readFrame(r *bufio.Reader, maxFrameBytes int) (frame, error) {
 	case bodyBytes < 0 || length+lengthBytes > int64(maxFrameBytes):
 		return frame{}, fmt.Errorf("%w: length %d is not in [%d, %d]",
 			errBadFrame, length, headerBytes-lengthBytes, maxFrameBytes-lengthBytes)
-	case f.kind < frameRequest || f.kind > framePing:
+	case f.kind < frameRequest || f.kind > frameDetailedError:
 		return frame{}, fmt.Errorf("%w: unknown type %d", errBadFrame, f.kind)
 	case (f.kind == frameCancel || f.kind == framePing) && bodyBytes > 0:
 		return frame{}, fmt.Errorf("%w: type %d with a body of %d bytes", errBadFrame, f.kind, bodyBytes)

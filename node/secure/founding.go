@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/msgpack"
 )
@@ -80,7 +81,7 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 		key, err = MakeKey(host, identity.KeyName)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the key of this host: %w", err)
+		return nil, fmt.Errorf("the key of this host: %w%s", err, exitcause.KeyDamaged.Tag())
 	}
 	pins, err := readFounders(host.Disk, foundersName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -177,7 +178,7 @@ func (f *Founding) WaitingFor() string {
 var ErrNoToken = errors.New("this host has no key for a cluster. If it has lost its disk, run \"chasqui host " +
 	"revoke\" and \"chasqui host invite\" with its name on another host, and start it with the new token (--join). To " +
 	"bootstrap a new cluster, create a token with \"chasqui host invite --found\", " +
-	"and start the first three hosts with it")
+	"and start the first three hosts with it" + exitcause.NeedsInvitation.Tag())
 
 // Run returns nil when the cluster is founded. The keys of all founders and the shared file are then durable. The
 // network accepts the founders as soon as this host has confirmed them. It waits for hosts that are late as long as ctx
@@ -269,7 +270,8 @@ func (f *Founding) ask(ctx context.Context, i int) (*foundingStatus, error) {
 		if a.Over {
 			return nil, errors.New("it belongs to a cluster that does not know the key of this host. If this host " +
 				"replaces a lost host of the cluster, " +
-				"invite it there (chasqui host revoke, then chasqui host invite --role all), and start it with the new token")
+				"invite it there (chasqui host revoke, then chasqui host invite --role all), and start it with the new token" +
+				exitcause.NeedsInvitation.Tag())
 		}
 		return nil, errors.New("it was started with a different token, or without one")
 	case a.ID == "": // this host has confirmed and knows its key, but it does not know this one yet

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -189,7 +190,8 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 				"or use a new token or new pins", reason)
 		}
 		if node.Wait(ctx, host.Clock, joinPause) != nil {
-			return nil, fmt.Errorf("no metadata host could say whether %s may join: %w", token.ID, reason)
+			return nil, fmt.Errorf("no metadata host could say whether %s may join: %w%s", token.ID, reason,
+				exitcause.JoinUndecided.Tag())
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 )
 
@@ -29,7 +30,8 @@ type PeersError struct {
 
 // Error says how to replace the file. A rejoin would not help, because it keeps these files.
 func (e *PeersError) Error() string {
-	return fmt.Sprintf("%v. If the file is damaged, copy %s from another of the first three machines", e.Cause, e.Name)
+	return fmt.Sprintf("%v. If the file is damaged, copy %s from another of the first three machines%s",
+		e.Cause, e.Name, exitcause.FileTag(e.Name))
 }
 
 // Unwrap returns the cause.
@@ -42,7 +44,7 @@ func ReadKeys(host node.Host) (keys Keys, err error) {
 	if err == nil {
 		keys.Fingerprint = key.Fingerprint
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return keys, fmt.Errorf("the key of this host: %w", err)
+		return keys, fmt.Errorf("the key of this host: %w%s", err, exitcause.KeyDamaged.Tag())
 	}
 	keys.Founders, err = readFounders(host.Disk, foundersName)
 	if errors.Is(err, fs.ErrNotExist) {

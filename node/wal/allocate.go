@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 )
 
 // This file is the allocator: the goroutine that prepares segments (the files of the write-ahead log) before the writer
@@ -263,6 +264,9 @@ func (a *allocator) closeFile(s *segment) {
 // durable.
 func (a *allocator) prepare(ctx context.Context) (*segment, error) {
 	s, err := a.obtain(ctx)
+	if a.nextID == 1 && errors.Is(err, node.ErrDiskFull) {
+		err = fmt.Errorf("%w%s", err, exitcause.NoSpaceToJournal.Tag())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("make segment %d: %w", a.nextID, err)
 	}

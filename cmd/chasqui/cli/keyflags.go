@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -66,8 +67,8 @@ func (f *KeyFlags) Open(g *Global, host node.Host, self rpc.Peer, address string
 	known, err := store.Load()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf(
-			"read the keys of known hosts: %w; the file %s can be deleted if you pass --pins or a new token", err,
-			store.Name,
+			"read the keys of known hosts: %w; the file %s can be deleted if you pass --pins or a new token%s", err,
+			store.Name, exitcause.KnownDamaged.Tag(),
 		)
 	}
 	if f.Join != "" || f.HostCertificate != "" {
@@ -155,7 +156,7 @@ func (f *KeyFlags) join(g *Global, host node.Host, data node.Disk, store secure.
 		if isDirectory(data, revoked.Removed) {
 			return nil, nil, Misconfigured("host %s was removed from the cluster, so its data directory cannot be reused. The "+
 				"token was not used: start the host with it on an empty data directory. If the host was given up, "+
-				"keep the old directory, because chasqui export can read its messages", token.ID)
+				"keep the old directory, because chasqui export can read its messages%s", token.ID, exitcause.Removed.Tag())
 		}
 		if key, err = secure.MakeKey(host, f.keyName()); err != nil {
 			return nil, nil, err
@@ -208,7 +209,7 @@ func anotherToken(token *secure.Token) string {
 		invite = "chasqui cell add, with the cell and its first three machines"
 	}
 	return fmt.Sprintf(".\nIf %s has lost its key, or has never joined, start it with a new token from:\n\n"+
-		"  chasqui host revoke %[1]s\n  %s", token.ID, invite)
+		"  chasqui host revoke %[1]s\n  %s%s", token.ID, invite, exitcause.NeedsInvitation.Tag())
 }
 
 // isMember reports whether the key of this process is accepted for exactly the role, id and address of self, as far

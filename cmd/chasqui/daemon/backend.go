@@ -17,6 +17,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/hoststatus"
 	"chasqui/node/identity"
 	"chasqui/node/level"
 	"chasqui/node/level/feature"
@@ -173,7 +174,7 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		return metadata.HeartbeatInfo{
 			Host: self, Boot: p.folder.Boot, DurableFrame: replicas.JournalSequence(), ClockMs: clockMs,
 			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Vitals: vitals,
-			Problems: service.Problems(),
+			Problems: hoststatus.Problems(service.Problems()).ForLevel(service.Level()),
 		}
 	}
 	registrar := metadata.NewRegistrar(p.host, p.client, managers, describe, func(topology metadata.Topology) {

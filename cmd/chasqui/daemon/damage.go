@@ -8,6 +8,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 )
 
@@ -43,6 +44,7 @@ func explainDamage(err error, data string, command []string) error {
 	rejoin := fmt.Sprintf("to=%[1]s/%[2]s$(date +%%Y%%m%%d-%%H%%M%%S) && mkdir \"$to\" && "+
 		"find %[1]s -mindepth 1 -maxdepth 1%[3]s -exec mv {} \"$to\" \\; && %[4]s",
 		cli.Quote(data), identity.DamagedPrefix, stay, strings.Join(command, " "))
+	rejoin += exitcause.NeedsData.Tag()
 	if errors.As(err, new(onlyCopyError)) {
 		return fmt.Errorf("%w\nThis data directory has the only copy of acknowledged writes, so do not delete it.\n"+
 			"1. Save its messages:\n\n  chasqui export %s rescued\n\n"+

@@ -28,6 +28,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/drain"
+	"chasqui/node/hoststatus"
 	"chasqui/node/level/feature"
 )
 
@@ -278,10 +279,11 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		if cache.Level() >= feature.Logouts {
 			ended = logouts.Known.Latest()
 		}
+		problems := hoststatus.Problems(p.host.Problems.Problems()).ForLevel(cache.Level())
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
 			Connections: server.Connections(), Draining: server.Draining(), Pushes: pusher.Active(), PID: os.Getpid(),
-			StartedMs: p.started.UnixMilli(), Problems: p.host.Problems.Problems(), Demands: limits.Demands(), Vitals: vitals,
+			StartedMs: p.started.UnixMilli(), Problems: problems, Demands: limits.Demands(), Vitals: vitals,
 			Served: served, Logouts: ended, Declines: pusher.Declines(),
 		}
 	}, func(answer *metadata.EdgeResponse) {

@@ -191,7 +191,7 @@ const detourKeep = 6 * time.Second
 func (p *process) noteDetour(address string, cause error) {
 	self, _ := p.network.Self()
 	link := health.Link{From: self.ID, To: p.network.HostAt(address).ID}
-	p.host.Problems.NoteFor(detourKeep, health.LinkBroken, link.Subject(), link.Text(address, rpc.Reason(cause)))
+	p.host.Problems.NoteProblem(detourKeep, link.Problem(address, rpc.Reason(cause)))
 }
 
 // drain takes all roles of this process out of service, or back, and returns what would suffer if it were stopped now.

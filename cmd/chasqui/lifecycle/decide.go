@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
 	"chasqui/node/secure"
@@ -145,6 +146,6 @@ func (in *inputs) checkKey(p *Plan) error {
 		return nil
 	}
 	return fmt.Errorf("the key of %s was revoked or is lost: invite it again (chasqui host invite %[1]s --role all), "+
-		"and start it with the new token. If the cluster still has its old key, first run \"chasqui host revoke %[1]s\"",
-		p.ID)
+		"and start it with the new token. If the cluster still has its old key, first run \"chasqui host revoke %[1]s\"%s",
+		p.ID, exitcause.NeedsInvitation.Tag())
 }

@@ -8,6 +8,7 @@ import (
 
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
 	"chasqui/node/rpc"
@@ -64,7 +65,8 @@ func Read(host node.Host) (Directory, error) {
 		return d, err
 	case len(d.Founders) == 1 && unreadable.Name == knownFile:
 		return d, fmt.Errorf("%w. If the file is damaged, copy %s from a machine that has joined this one. "+
-			"If no machine has joined, delete the file: this host recreates it", unreadable.Cause, knownFile)
+			"If no machine has joined, delete the file: this host recreates it%s",
+			unreadable.Cause, knownFile, exitcause.FileTag(knownFile))
 	case len(d.Founders) == 1:
 		return d, fmt.Errorf("%w. If the file is damaged, delete it: this host recreates it", unreadable.Cause)
 	}

@@ -11,6 +11,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/node/exitcause"
 	"chasqui/node/secure"
 )
 
@@ -115,19 +116,20 @@ func (in *inputs) checkFirstMachine(p *Plan) error {
 			in.hostList(), p.Name)
 	case in.Rejoin && p.State.HasNoPeers():
 		return errors.New("--rejoin: a single machine has no other host to copy from. To replace a machine of a cluster, " +
-			"give --hosts and a new token. Otherwise restore a backup")
+			"give --hosts and a new token. Otherwise restore a backup" + exitcause.NeedsData.Tag())
 	case in.Rejoin && p.State != Member && !in.dir.Rejoined && !in.dir.CanHaveGrown(p.ID):
 		return ErrNoCopyElsewhere
 	case p.State == Growing && in.dir.hasOnlyKeys():
 		return fmt.Errorf("%s has only the keys of a machine that other hosts have joined. Put its data back. If the data "+
-			"is lost and the growth to three machines had finished, start with --rejoin", in.Data)
+			"is lost and the growth to three machines had finished, start with --rejoin%s", in.Data,
+			exitcause.NeedsData.Tag())
 	}
 	return nil
 }
 
 // ErrNoCopyElsewhere rejects --rejoin on a machine whose growth has not finished.
 var ErrNoCopyElsewhere = errors.New("--rejoin: the growth to three machines has not finished, so this machine had " +
-	"the only complete copy. Put its data back, or restore a backup: see docs/one-machine.md")
+	"the only complete copy. Put its data back, or restore a backup: see docs/one-machine.md" + exitcause.NeedsData.Tag())
 
 // CanHaveGrown reports whether the first machine, which has this ID, knows the two metadata hosts that a growth needs.
 func (d *Directory) CanHaveGrown(id string) bool {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"chasqui/node/exitcause"
 	"chasqui/node/identity"
 	"chasqui/node/secure"
 )
@@ -79,7 +80,8 @@ func (in *inputs) checkCell(p *Plan) error {
 		return nil
 	case p.IsManager() && in.token.Role != secure.ManagerRoles:
 		return fmt.Errorf("%s manages %s, but the token is not for a manager: "+
-			"use the token that \"chasqui cell add %[2]s %s\" prints", p.ID, p.Cell, strings.Join(p.Managers, " "))
+			"use the token that \"chasqui cell add %[2]s %s\" prints%s", p.ID, p.Cell, strings.Join(p.Managers, " "),
+			exitcause.NoManagerToken.Tag())
 	case !p.IsManager() && in.token.Role == secure.ManagerRoles:
 		return fmt.Errorf("the token is for one of the first three machines of a cell: start %s with the same --cell as "+
 			"the other two. If it belongs to no such cell, run \"chasqui host revoke %[1]s\", and invite it again", p.ID)

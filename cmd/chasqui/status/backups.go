@@ -44,7 +44,7 @@ func (r *Report) addBackups(status *metadata.Status) {
 		if line.Restorable {
 			line.Began = time.UnixMilli(d.BeganMs).UTC()
 		} else {
-			line.Problem = cmp.Or(d.Problem, backup.ErrNoBackup.Error())
+			line.Problem = cmp.Or(d.Explain(), backup.ErrNoBackup.Error())
 		}
 		r.BackupDestinations = append(r.BackupDestinations, line)
 		watched = watched || d.Watched

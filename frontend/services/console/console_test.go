@@ -214,7 +214,7 @@ func TestCustomersSeeTheirOwnAccount(t *testing.T) {
 		require.NotContains(t, b.get(path).Body.String(), "backend-", "hosts are the operators' affair")
 	}
 	f.served = metadata.Served{{Done: 1, Failed: 3}, {Failed: 1}}
-	f.felt = health.Problem{Code: health.SendsFail, Subject: "111122223333/q", Text: "All sends fail: no room."}
+	f.felt = health.RequestFailure{Share: health.ShareAll, Cause: "no room"}.Problem(health.SendsFail, "111122223333/q")
 	c.looks.forget()
 	require.Contains(t, b.get("overview").Body.String(), `"text":"Requests fail"`, "other numbers are of all accounts")
 	require.Contains(t, b.get("user?name=bob").Body.String(), "Statement")

@@ -10,13 +10,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chasqui/backend/history"
 )
 
 // tracedEvent is an event of "chasqui msg trace -o json".
 type tracedEvent struct {
-	Time  time.Time `json:"time"`
-	Queue string    `json:"queue"`
-	Event string    `json:"event"`
+	Time  time.Time    `json:"time"`
+	Queue string       `json:"queue"`
+	Kind  history.Name `json:"kind"`
+	Event string       `json:"event"`
 }
 
 // Replay returns the steps by which the messages of an exam are delivered as others once were. traces has what "chasqui
@@ -88,7 +91,7 @@ type replay struct {
 	message  Step // without a surprise
 	fifo     bool
 	received time.Time // for the first time
-	last     string    // the last event, without its number
+	last     history.Name
 	steps    []Step
 	left     []string
 }
@@ -105,36 +108,38 @@ func (r *replay) leave(what string) {
 	}
 }
 
-// add handles one event. The input is a file that any released version may have written, and it identifies an event
-// only by its text (history.Event.String).
+// add handles one event.
 func (r *replay) add(m tracedEvent) {
-	event, _, _ := strings.Cut(m.Event, ",")
-	switch {
-	case event == "received":
+	kind := m.Kind
+	if kind == "" {
+		kind = level12Kind(m.Event)
+	}
+	switch kind {
+	case history.NameReceived:
 		switch {
 		case r.received.IsZero():
 			if r.received = m.Time; r.last == "" {
 				r.leave("what happened before the first event of the trace")
 			}
-		case r.last == "given back by its consumer":
+		case r.last == history.NameReleased:
 			r.leave("that the consumer released it, which is up to the consumer")
-		case r.last == "deleted" && !r.fifo:
+		case r.last == history.NameDeleted && !r.fifo:
 			r.meet(Again)
 		case r.fifo:
 			r.meet(RefusedDelete)
 		default:
 			r.meet(Copy)
 		}
-	case m.Event == "sent again, and recognised as a repeat":
+	case history.NameSentAgain:
 		r.meet(LostSend)
-	case event == "sent", event == "deleted", event == "given back by its consumer", event == "came from another queue":
-	case strings.HasPrefix(event, "kept by its consumer"):
+	case history.NameSent, history.NameDeleted, history.NameReleased, history.NameArrived:
+	case history.NameExtended:
 		return // and is still received
-	case event == "a delete was refused":
+	case history.NameDeleteRefused:
 		r.leave("how long the work took")
 		return
 	default:
 		r.leave(m.Event)
 	}
-	r.last = event
+	r.last = kind
 }

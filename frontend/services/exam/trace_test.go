@@ -16,11 +16,37 @@ func trace(t *testing.T, queue string, from int64, events ...history.Event) stri
 	t.Helper()
 	var moments []tracedEvent
 	for i := range events {
-		moments = append(moments, tracedEvent{time.Unix(from+int64(i), 0).UTC(), queue, events[i].String()})
+		at := time.Unix(from+int64(i), 0).UTC()
+		moments = append(moments, tracedEvent{at, queue, events[i].Name(), events[i].String()})
 	}
 	text, err := json.MarshalIndent(moments, "", "  ")
 	require.NoError(t, err)
 	return string(text) + "\n"
+}
+
+func TestTheKindOfAnEventDecidesAndNotItsText(t *testing.T) {
+	const reworded = `[{"queue": "q", "kind": "sent", "event": "a"}, {"queue": "q", "kind": "sent-again", "event": "b"}]`
+	steps, left, err := Replay([]byte(reworded), []string{"q"})
+	require.NoError(t, err)
+	require.Equal(t, []Step{{Surprise: LostSend, Message: 1}}, steps)
+	require.Empty(t, left)
+}
+
+func TestATraceOfLevel12HasOnlyTexts(t *testing.T) {
+	for text, want := range map[string]history.Name{
+		"sent":                                   history.NameSent,
+		"sent again, and recognised as a repeat": history.NameSentAgain,
+		"received, receive count 2":              history.NameReceived,
+		"given back by its consumer":             history.NameReleased,
+		"kept by its consumer for another 30 s":  history.NameExtended,
+		"deleted":                                history.NameDeleted,
+		"came from another queue":                history.NameArrived,
+
+		"a delete was refused, because the consumer had taken too long": history.NameDeleteRefused,
+		"received too often: on its way to the dead-letter queue d":     history.NameUnknown,
+	} {
+		require.Equal(t, want, level12Kind(text), text)
+	}
 }
 
 func TestATraceBecomesSteps(t *testing.T) {

@@ -67,7 +67,7 @@ func Decode(action *protocol.Action, form *protocol.Form) (protocol.Request, err
 	case err == nil:
 		return request, nil
 	case errors.As(err, &malformed) && malformed.Missing != "":
-		return nil, Invalid(malformed.Missing + " Reason: no value for required parameter")
+		return nil, InvalidBecause(malformed.Missing, "no value for required parameter")
 	}
 	return nil, Invalid(err.Error())
 }

@@ -39,25 +39,25 @@ func checkAttributes(given []MessageAttribute, place string) ([]protocol.Message
 	for i := range given {
 		a := &given[i]
 		if reason := checkAttributeName(a.Name); reason != "" {
-			return nil, &Error{ParameterValueInvalid, reason}
+			return nil, &Error{Code: ParameterValueInvalid, Message: reason}
 		}
 		if !a.Value.DataType.Set {
 			return nil, &Error{
-				ValidationError,
-				"1 validation error detected: Value null at '" + place + "messageAttributes." +
+				Code: ValidationError,
+				Message: "1 validation error detected: Value null at '" + place + "messageAttributes." +
 					a.Name + ".member.dataType' failed to satisfy constraint: Member must not be null",
 			}
 		}
 		value, reason := a.value()
 		if reason != "" {
-			return nil, &Error{ParameterValueInvalid, reason}
+			return nil, &Error{Code: ParameterValueInvalid, Message: reason}
 		}
 		attributes[i] = protocol.MessageAttribute{Name: a.Name, DataType: a.Value.DataType.Value, Value: value}
 	}
 	slices.SortFunc(attributes, func(a, b protocol.MessageAttribute) int { return strings.Compare(a.Name, b.Name) })
 	for i := 1; i < len(attributes); i++ {
 		if attributes[i].Name == attributes[i-1].Name {
-			return nil, Invalid("MessageAttributes Reason: The name '" + attributes[i].Name + "' occurs twice")
+			return nil, InvalidBecause("MessageAttributes", "The name '"+attributes[i].Name+"' occurs twice")
 		}
 	}
 	return attributes, nil

@@ -8,7 +8,11 @@ import (
 )
 
 // Error is an error in the words of the API.
-type Error struct{ Code, Message string }
+type Error struct {
+	Code, Message string
+	// Reason is that of apierror.Error.
+	Reason string
+}
 
 // Error returns the code and the message.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
@@ -87,8 +91,17 @@ func (e *Error) Fault() protocol.Fault {
 func (e *Error) APIError() *apierror.Error {
 	fault := e.Fault()
 	kind := &apierror.Kind{Type: fault.Type, Code: fault.Code, Status: fault.Status, Sender: fault.Sender}
-	return apierror.New(kind, fault.Message)
+	return &apierror.Error{Kind: kind, Message: fault.Message, Reason: e.Reason}
 }
 
 // Invalid returns the most frequent error. AWS begins most of its texts in this way.
-func Invalid(reason string) *Error { return &Error{InvalidParameter, "Invalid parameter: " + reason} }
+func Invalid(reason string) *Error {
+	return &Error{Code: InvalidParameter, Message: "Invalid parameter: " + reason}
+}
+
+// InvalidBecause is Invalid for the errors that name a parameter and then give a reason, which operators may see.
+func InvalidBecause(parameter, reason string) *Error {
+	err := Invalid(parameter + " Reason: " + reason)
+	err.Reason = reason
+	return err
+}

@@ -56,9 +56,9 @@ func (q *PublishRequest) ARN() (ARN, error) {
 	case q.TopicArn.Set:
 		return ParseTopicARN("TopicArn", q.TopicArn.Value)
 	case !q.TargetArn.Set:
-		return ARN{}, Invalid("TopicArn or TargetArn Reason: no value for required parameter")
+		return ARN{}, InvalidBecause("TopicArn or TargetArn", "no value for required parameter")
 	case strings.Contains(q.TargetArn.Value, ":endpoint/"):
-		return ARN{}, Invalid("TargetArn Reason: No endpoint found for the target arn specified")
+		return ARN{}, InvalidBecause("TargetArn", "No endpoint found for the target arn specified")
 	}
 	return ParseTopicARN("TargetArn", q.TargetArn.Value)
 }
@@ -136,10 +136,8 @@ func (m *Message) order(c *Content, topic Limits) error {
 	case c.MessageGroupId.Set && !validToken(m.GroupID):
 		return Invalid("MessageGroupId")
 	case c.MessageDeduplicationId.Set && !topic.FIFO:
-		return Invalid(
-			"MessageDeduplicationId Reason: The request includes MessageDeduplicationId parameter that is not " +
-				"valid for this topic type",
-		)
+		return InvalidBecause("MessageDeduplicationId",
+			"The request includes MessageDeduplicationId parameter that is not valid for this topic type")
 	case c.MessageDeduplicationId.Set && !validToken(m.DeduplicationID):
 		return Invalid("MessageDeduplicationId")
 	case !topic.FIFO:
@@ -183,27 +181,31 @@ func (q *PublishBatchRequest) Check(topic Limits) ([]*Message, error) {
 	entries := q.PublishBatchRequestEntries
 	switch {
 	case len(entries) == 0:
-		return nil, &Error{EmptyBatchRequest, "The batch request doesn't contain any entries."}
+		return nil, &Error{Code: EmptyBatchRequest, Message: "The batch request doesn't contain any entries."}
 	case len(entries) > batchEntriesMax:
-		return nil, &Error{TooManyEntriesInBatchRequest, "The batch request contains more entries than permissible."}
+		return nil, &Error{Code: TooManyEntriesInBatchRequest,
+			Message: "The batch request contains more entries than permissible."}
 	}
 	seen, size := map[string]bool{}, 0
 	for i := range entries {
 		id := entries[i].Id
 		switch {
 		case len(id) > entryIDBytesMax:
-			return nil, &Error{InvalidBatchEntryId, "The Id of a batch entry in the batch request is too long: " + id}
+			return nil, &Error{Code: InvalidBatchEntryId,
+				Message: "The Id of a batch entry in the batch request is too long: " + id}
 		case !entryID.MatchString(id):
-			return nil, &Error{InvalidBatchEntryId,
-				"The Id of a batch entry in the batch request contains an impermissible character: " + id}
+			return nil, &Error{Code: InvalidBatchEntryId,
+				Message: "The Id of a batch entry in the batch request contains an impermissible character: " + id}
 		case seen[id]:
-			return nil, &Error{BatchEntryIdsNotDistinct, "Two or more batch entries in the request have the same Id."}
+			return nil, &Error{Code: BatchEntryIdsNotDistinct,
+				Message: "Two or more batch entries in the request have the same Id."}
 		}
 		seen[id] = true
 		size += entries[i].size()
 	}
 	if size > topic.BytesMax {
-		return nil, &Error{BatchRequestTooLong, "The length of all the messages put together is more than the limit."}
+		return nil, &Error{Code: BatchRequestTooLong,
+			Message: "The length of all the messages put together is more than the limit."}
 	}
 	messages := make([]*Message, len(entries))
 	for i := range entries {

@@ -58,7 +58,7 @@ func TestARNs(t *testing.T) {
 		"arn:aws:sns:us-east-1:1:random:id:x": "SubscriptionId",
 	} {
 		_, err := ParseSubscriptionARN(text)
-		require.Equal(t, Invalid(reason), err, text)
+		require.Equal(t, invalidAsAtAWS(reason), err, text)
 	}
 	_, err = ParseTopicARN("TargetArn", subscription.String())
 	require.Equal(t, Invalid("TargetArn"), err)
@@ -80,7 +80,7 @@ func TestWhereAMessageMayGo(t *testing.T) {
 		"TopicArn Reason: An ARN must have at least 6 elements, not 1": {TopicArn: protocol.Some("")},
 	} {
 		_, err := q.ARN()
-		require.Equal(t, Invalid(reason), err)
+		require.Equal(t, invalidAsAtAWS(reason), err)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestWhatAMessageMaySay(t *testing.T) {
 			require.Equal(t, c.content.MessageGroupId.Value, m.GroupID)
 			continue
 		}
-		require.Equal(t, Invalid(c.reason), err)
+		require.Equal(t, invalidAsAtAWS(c.reason), err)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestAMessageMayHaveATextForEachProtocol(t *testing.T) {
 		`null`: "Message Structure - JSON message body failed to parse",
 	} {
 		_, err := check(text)
-		require.Equal(t, Invalid(reason), err, text)
+		require.Equal(t, invalidAsAtAWS(reason), err, text)
 	}
 }
 
@@ -200,11 +200,11 @@ func TestMessageAttributes(t *testing.T) {
 		"Could not cast message attribute 'b' value to number.": attribute("b", "Number.float", "NaN", ""),
 	} {
 		_, err := (&Content{Message: []byte("m"), MessageAttributes: []MessageAttribute{a}}).Check(standard)
-		require.Equal(t, &Error{ParameterValueInvalid, reason}, err)
+		require.Equal(t, &Error{Code: ParameterValueInvalid, Message: reason}, err)
 	}
 	untyped := Content{Message: []byte("m"), MessageAttributes: []MessageAttribute{{Name: "a"}}}
 	_, err = (&PublishBatchRequest{PublishBatchRequestEntries: []BatchEntry{{"1", untyped}}}).Check(standard)
-	require.Equal(t, &Error{ValidationError, "1 validation error detected: Value null at " +
+	require.Equal(t, &Error{Code: ValidationError, Message: "1 validation error detected: Value null at " +
 		"'publishBatchRequestEntries.1.member.messageAttributes.a.member.dataType' failed to satisfy constraint: " +
 		"Member must not be null"}, err)
 }
@@ -243,7 +243,7 @@ func TestBatches(t *testing.T) {
 		{batch("", "1"), InvalidParameter, "Invalid parameter: Empty message"},
 	} {
 		_, err := c.batch.Check(standard)
-		require.Equal(t, &Error{c.code, c.message}, err)
+		require.Equal(t, &Error{Code: c.code, Message: c.message}, err)
 	}
 }
 
@@ -252,4 +252,10 @@ func TestAnIgnoredStructureIsNotKept(t *testing.T) {
 	_, err := c.Check(Limits{BytesMax: MessageBytesDefault})
 	require.NoError(t, err)
 	require.Zero(t, c.MessageStructure)
+}
+
+// invalidAsAtAWS returns the error whose message continues with this text after "Invalid parameter: ".
+func invalidAsAtAWS(text string) *Error {
+	_, reason, _ := strings.Cut(text, " Reason: ")
+	return &Error{Code: InvalidParameter, Message: "Invalid parameter: " + text, Reason: reason}
 }

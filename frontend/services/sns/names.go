@@ -77,9 +77,7 @@ func splitARN(parameter, text string) ([]string, error) {
 	parts := strings.Split(text, ":")
 	switch {
 	case len(parts) < partsOfTopic:
-		return nil, Invalid(
-			fmt.Sprintf("%s Reason: An ARN must have at least 6 elements, not %d", parameter, len(parts)),
-		)
+		return nil, InvalidBecause(parameter, fmt.Sprintf("An ARN must have at least 6 elements, not %d", len(parts)))
 	case parts[0] != "arn" || parts[2] != "sns":
 		return nil, Invalid(parameter)
 	}

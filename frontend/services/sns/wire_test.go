@@ -120,7 +120,7 @@ func TestErrorsAreDocuments(t *testing.T) {
 	for code, status := range map[string]int{
 		InvalidParameter: 400, NotFound: 404, AuthorizationError: 403, Throttling: 429, InternalError: 500,
 	} {
-		fault := (&Error{code, "a < b"}).Fault()
+		fault := (&Error{Code: code, Message: "a < b"}).Fault()
 		require.Equal(t, status, fault.Status, code)
 		side := "Sender"
 		if status == 500 {
@@ -158,7 +158,7 @@ func TestRequestsMayLeaveThingsOut(t *testing.T) {
 		"Action=Publish&Message=m&" + binary + "%21": "A binary value is not valid base64.",
 	} {
 		_, _, err := decode(t, form)
-		require.Equal(t, Invalid(reason), err, form)
+		require.Equal(t, invalidAsAtAWS(reason), err, form)
 	}
 }
 

@@ -78,24 +78,31 @@ type entry struct {
 
 // call sends a request, and reads the answer. Without an error the caller must free the memory that is held for it.
 func (c *client) call(ctx context.Context, action string, ask *request, answer any) (held int, err error) {
+	_, held, err = c.callWithHeader(ctx, action, ask, answer)
+	return held, err
+}
+
+// callWithHeader is call, and also returns the header of the response.
+func (c *client) callWithHeader(ctx context.Context, action string, ask *request,
+	answer any) (header http.Header, held int, err error) {
 	defer func() { c.service.countRequest(action, err) }()
 	ask.QueueURL = c.queue
 	body, err := json.Marshal(ask)
 	if err != nil {
-		return 0, fmt.Errorf("write a request: %w", err)
+		return nil, 0, fmt.Errorf("write a request: %w", err)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint, bytes.NewReader(body))
 	if err != nil {
-		return 0, errors.New("the URL of the source is invalid")
+		return nil, 0, errors.New("the URL of the source is invalid")
 	}
 	r.Header = http.Header{"Content-Type": {"application/x-amz-json-1.0"}, "X-Amz-Target": {"AmazonSQS." + action},
 		"User-Agent": {"chasqui"}}
 	if err := c.key.Sign(r, c.region, body, c.Host.Clock.Now()); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	response, err := c.Egress.Client().Do(r)
 	if err != nil {
-		return 0, unreachable(err)
+		return nil, 0, unreachable(err)
 	}
 	defer response.Body.Close()
 	size := response.ContentLength
@@ -104,7 +111,7 @@ func (c *client) call(ctx context.Context, action string, ask *request, answer a
 	}
 	held = max(1, 2*int(min(size, answerBytesMax))) // as it came, and decoded
 	if !c.Egress.AcquireBytes(ctx, c.Queue, held) {
-		return 0, errNoMemory
+		return nil, 0, errNoMemory
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
 	switch {
@@ -119,9 +126,9 @@ func (c *client) call(ctx context.Context, action string, ask *request, answer a
 	}
 	if err != nil {
 		c.releaseBytes(held)
-		return 0, err
+		return nil, 0, err
 	}
-	return held, nil
+	return response.Header, held, nil
 }
 
 // errNoMemory means that other messages of the account fill the memory for too long.

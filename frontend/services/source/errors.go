@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"chasqui/frontend/apierror"
+	"chasqui/frontend/protocol"
 	"chasqui/node/rpc"
 )
 
@@ -70,16 +70,16 @@ func refusalOf(response *http.Response, body []byte, now time.Time) *refusal {
 	r.code = cmp.Or(r.code, code)
 	r.final = isOfMessage(r.code) || r.status == http.StatusRequestEntityTooLarge
 	r.undecided = r.status >= http.StatusInternalServerError && r.status != http.StatusServiceUnavailable ||
-		isUndecided(r.code, named.Message)
+		isUndecided(r.code, protocol.OutcomeOf(response.Header, named.Message))
 	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil {
 		r.skew = now.Sub(date)
 	}
 	return r
 }
 
-// isUndecided reports whether an error leaves open if a request has taken effect. chasqui says so only in the text.
-func isUndecided(code, text string) bool {
-	return strings.HasPrefix(code, "Internal") || text == apierror.ErrUnknownOutcome.Message
+// isUndecided reports whether an error leaves open if a request has taken effect.
+func isUndecided(code string, outcome protocol.Outcome) bool {
+	return strings.HasPrefix(code, "Internal") || outcome == protocol.OutcomeUnknown
 }
 
 // isOfMessage reports whether an error says that a message is at fault. SQS calls more errors the sender's fault, such

@@ -209,8 +209,8 @@ func (s *fetchLoop) waitForWork(ctx context.Context) {
 	}
 }
 
-// ErrNoKey is reported for a queue that has a source but no access key for it.
-var ErrNoKey = errors.New("set ChasquiSourceKey: messages cannot be imported without an access key for the source")
+// errNoKey is reported for a queue that has a source but no access key for it.
+var errNoKey = errors.New("set ChasquiSourceKey: messages cannot be imported without an access key for the source")
 
 // StopTime is how long fetching may continue after the access key was removed: the last receive must end, and the
 // markers must be drained. For a FIFO queue, add the source's DelaySeconds, which delays the markers.
@@ -221,7 +221,7 @@ func (s *fetchLoop) initClient(ctx context.Context) error {
 	key, err := s.service.keyOf(ctx, s.record)
 	s.duty.Record(push.Reading, s.Host.Clock.Now(), err)
 	if err == nil && key == (Key{}) {
-		err = ErrNoKey
+		err = errNoKey
 	}
 	if err == nil {
 		s.client, err = s.newClient(s.record.Attributes.SourceUrl, s.record.Attributes.SourceRegion, key)

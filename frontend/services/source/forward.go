@@ -201,7 +201,7 @@ func (c *client) send(ctx context.Context, batch []outgoing) (refused map[string
 			SenderFault       bool
 		}
 	}
-	held, err := c.call(ctx, "SendMessageBatch", &request{Entries: batch}, &answer)
+	header, held, err := c.callWithHeader(ctx, "SendMessageBatch", &request{Entries: batch}, &answer)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (c *client) send(ctx context.Context, batch []outgoing) (refused map[string
 	for _, f := range answer.Failed {
 		if r := refused[f.ID]; r != nil {
 			r.code, r.final = f.Code, f.SenderFault && isOfMessage(f.Code)
-			r.undecided = isUndecided(f.Code, f.Message)
+			r.undecided = isUndecided(f.Code, protocol.EntryOutcomeOf(header, f.ID, f.Message))
 		}
 	}
 	for _, taken := range answer.Successful {

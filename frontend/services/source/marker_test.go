@@ -277,7 +277,8 @@ func TestAQueueWithoutItsKeyLeavesNothingHidden(t *testing.T) {
 			m.produce(time.Millisecond, 100*time.Millisecond, 1)
 		}
 		time.Sleep(source.StopTime)
-		require.Equal(t, source.ErrNoKey.Error(), m.SourceOf(m.here).Trouble)
+		require.Contains(t, m.SourceOf(m.here).Trouble, "set ChasquiSourceKey")
+		require.True(t, m.SourceOf(m.here).NoKey)
 		got := slices.DeleteFunc(m.InOrder(m.here), func(body string) bool { return !strings.HasPrefix(body, "old-") })
 		require.Equal(t, sent, append(got, m.old.InOrder(m.there)...), "and no marker")
 		require.True(t, m.old.IsEmpty(dead))

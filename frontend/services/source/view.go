@@ -18,6 +18,8 @@ type View struct {
 	// QuietSinceMs is 0 unless the source has had no messages since then.
 	QuietSinceMs int64  `json:"quietSinceMs"`
 	Trouble      string `json:"trouble"`
+	// NoKey is true if the queue has no access key for the source.
+	NoKey bool `json:"noKey,omitempty"`
 	// These fields mirror backend.Source.
 	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
 	Looked      int64 `json:"looked,omitempty"`
@@ -54,7 +56,8 @@ func (s *Service) describe(record *catalog.Queue, found []backend.Consumer) any 
 			view = &View{URL: record.Attributes.SourceUrl, Fetched: c.Received, PerSecond: perSecond,
 				LastArrivalMs: c.Source.LastArrivalMs, Visible: c.Source.Visible, Delayed: c.Source.Delayed,
 				InFlight: c.Source.InFlight, QuietSinceMs: c.Source.QuietSinceMs, Trouble: c.Source.Trouble,
-				IdleSinceMs: c.Source.IdleSinceMs, Looked: c.Source.Looked, Empty: c.Source.Empty}
+				IdleSinceMs: c.Source.IdleSinceMs, Looked: c.Source.Looked, Empty: c.Source.Empty,
+				NoKey: record.Attributes.SourceKey == ""}
 		}
 	}
 	if view == nil {

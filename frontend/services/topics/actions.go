@@ -126,12 +126,12 @@ func (s *Service) sameTopic(record *catalog.Queue, given settings, tags map[stri
 	stored[policyOfTopic] = s.frontend.Policies.Show(record.Attributes.Policy)
 	for name, value := range given {
 		if !sameSetting(name, stored[name], value) {
-			return sns.Invalid("Attributes Reason: Topic already exists with different attributes")
+			return sns.InvalidBecause("Attributes", "Topic already exists with different attributes")
 		}
 	}
 	for key, value := range tags {
 		if present, ok := record.Tags[key]; !ok || present != value {
-			return sns.Invalid("Tags Reason: Topic already exists with different tags")
+			return sns.InvalidBecause("Tags", "Topic already exists with different tags")
 		}
 	}
 	return nil

@@ -246,7 +246,7 @@ func translate(known *apierror.Error) *apierror.Error {
 	if !ok {
 		return known
 	}
-	return (&sns.Error{Code: code, Message: known.Message}).APIError()
+	return (&sns.Error{Code: code, Message: known.Message, Reason: known.Reason}).APIError()
 }
 
 // allowsCrossOrigin reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such

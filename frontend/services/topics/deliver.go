@@ -33,7 +33,7 @@ func (o deliveryOutcome) retryable() bool { return o != outcomeDelivered && o !=
 // outcomeOf classifies the error of a send to a subscribed queue.
 func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 	switch {
-	case fault.UnknownOutcome:
+	case fault.Outcome == protocol.OutcomeUnknown:
 		return outcomeUnknown
 	case extension.IsPermanent(fault):
 		return outcomeRejected

@@ -166,8 +166,8 @@ func (s *Service) refuseFor(c *Caller, t *topic, sub *subscription, cause error)
 		s.host.Problems.NoteFor(fullNoticeKeep, health.SubscriptionFull, sub.arn.String(),
 			"publishes are rejected, because "+explain(sub.subscriber()))
 	}
-	return fmt.Errorf("%w: %w", apierror.New(apierror.Unavailable,
-		"The request was not carried out: "+explain(s.subscriberFor(c, t, sub))+". Try again later."), cause)
+	message := "The request was not carried out: " + explain(s.subscriberFor(c, t, sub)) + ". Try again later."
+	return fmt.Errorf("%w: %w", apierror.NotCarriedOut(message), cause)
 }
 
 // subscriber names the queue or the server of a subscription.

@@ -123,7 +123,7 @@ func (s *Service) batchError(messages []*published, errs []error) (whole error) 
 		switch fault := s.frontend.Rules.ErrorOf(err).Fault(); {
 		case !fault.Temporary:
 			return nil
-		case whole == nil || fault.UnknownOutcome:
+		case whole == nil || fault.Outcome == protocol.OutcomeUnknown:
 			whole = err
 		}
 	}

@@ -103,7 +103,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	if invalid := (*invalidValueError)(nil); errors.As(err, &invalid) {
 		return nil, sns.Invalid(invalid.Error())
 	} else if err != nil {
-		return nil, sns.Invalid(attributesReason + err.Error())
+		return nil, sns.InvalidBecause("Attributes", err.Error())
 	}
 	subscriber, _ := parseQueueARN(q.Endpoint.Value) // zero if it is an HTTP server
 	deadLetter, _ := deadLetterOf(given[subscriptionDeadLetter])
@@ -133,7 +133,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		}
 		for name, value := range given {
 			if !sameSetting(name, known.settings[name], value) {
-				return nil, sns.Invalid("Attributes Reason: Subscription already exists with different attributes")
+				return nil, sns.InvalidBecause("Attributes", "Subscription already exists with different attributes")
 			}
 		}
 		if err := cmp.Or(s.resume(ctx, known), s.partitions.Join(ctx, known.record)); err != nil {
@@ -212,9 +212,8 @@ func (s *Service) checkEndpoint(t *topic, q *sns.SubscribeRequest) (owner string
 			return "", sns.Invalid("SQS endpoint ARN")
 		}
 		if strings.HasSuffix(target.Name, fifoSuffix) && !t.record.FIFO {
-			return "", sns.Invalid(
-				"Invalid parameter: Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics",
-			)
+			return "", sns.InvalidBecause("Invalid parameter: Endpoint",
+				"FIFO SQS Queues can not be subscribed to standard SNS topics")
 		}
 		return target.Account, nil
 	case protocolHTTP, protocolHTTPS:
@@ -227,13 +226,12 @@ func (s *Service) checkEndpoint(t *topic, q *sns.SubscribeRequest) (owner string
 		case t.record.FIFO:
 			return "", sns.Invalid("Invalid protocol type: " + q.Protocol)
 		case reason != "":
-			return "", sns.Invalid("Endpoint Reason: " + reason)
+			return "", sns.InvalidBecause("Endpoint", reason)
 		case !strings.HasPrefix(strings.ToLower(q.Endpoint.Value), q.Protocol+"://"):
 			return "", sns.Invalid("Endpoint must match the specified protocol")
 		case !s.config.Push:
-			return "", sns.Invalid(
-				"Endpoint Reason: HTTP subscriptions are disabled on this server. The operator can enable them with --push-allow.",
-			)
+			return "", sns.InvalidBecause("Endpoint",
+				"HTTP subscriptions are disabled on this server. The operator can enable them with --push-allow.")
 		}
 		return "", nil
 	}
@@ -403,7 +401,7 @@ func (s *Service) unsubscribe(ctx context.Context, c *Caller, q *sns.Unsubscribe
 	case err != nil:
 		return nil, err
 	case one.isPending():
-		return nil, sns.Invalid("SubscriptionArn Reason: Cannot unsubscribe a subscription that is pending confirmation")
+		return nil, sns.InvalidBecause("SubscriptionArn", "Cannot unsubscribe a subscription that is pending confirmation")
 	case q.Token.Set && !hmac.Equal([]byte(q.Token.Value), []byte(one.secret())):
 		return nil, sns.Invalid("Token")
 	case !c.Known && !q.Token.Set && one.secret() != "" && c.DoubtsLinks:

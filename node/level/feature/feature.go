@@ -253,6 +253,14 @@ const (
 	StoredLogouts = 13
 	// ConsoleTransport makes a frontend tell "chasqui check" whether its web console uses TLS.
 	ConsoleTransport = 13
+	// ErrorDetails adds the leader and the needed level to RPC errors, as fields.
+	ErrorDetails = 13
+	// ProblemDetails adds the details of a health problem to its text, as fields.
+	ProblemDetails = 13
+	// CopyStates makes a replica report the state of its copy of a segment as a number.
+	CopyStates = 13
+	// UnreplicatedTexts keeps the catalog's explanations out of its replicated state.
+	UnreplicatedTexts = 13
 	// BootIDs adds to the vitals of a host which kernel it runs on.
 	BootIDs = 13
 	// TermHistories makes snapshots say where the latest terms of the Raft log ended.

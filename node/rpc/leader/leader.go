@@ -29,7 +29,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -277,7 +276,7 @@ func (s *Search) Failed(err error) (unknown bool) {
 	if errors.As(err, &remote) {
 		switch remote.Code {
 		case rpc.CodeNotLeader:
-			leader = s.parseHint(remote)
+			leader = s.addressOf(remote.Leader)
 		case rpc.CodeExpired, rpc.CodeUnavailable, rpc.CodeUnknownMethod: // not executed, and worth a retry
 		case rpc.CodeOverloaded:
 			s.Refused = !s.group.Patient
@@ -333,10 +332,10 @@ func (s *Search) recordUnanswered() bool {
 	return g.unanswered >= unansweredMax
 }
 
-// parseHint returns the address in a hint, whose form is "hostID address". It returns "" if there is no hint, if the
-// host names itself, or if the address is not trusted.
-func (s *Search) parseHint(e *rpc.RemoteError) string {
-	_, address, _ := strings.Cut(e.Message, " ")
+// addressOf returns the address in a hint. It returns "" if there is no hint, if the host names itself, or if the
+// address is not trusted.
+func (s *Search) addressOf(hint rpc.Hint) string {
+	address := hint.Address
 	if address == s.Address {
 		return ""
 	}

@@ -22,6 +22,11 @@ func hosts(t *testing.T) *Group {
 	return &Group{Host: nodetest.RealHost(t), Candidate: func(attempt int) string { return string("abc"[attempt%3]) }}
 }
 
+func redirectTo(address string) error {
+	hint := rpc.Hint{HostID: "host-" + address, Address: address}
+	return fmt.Errorf("call: %w", &rpc.RemoteError{Code: rpc.CodeNotLeader, Leader: hint})
+}
+
 func refusal(code rpc.Code, message string) error {
 	return fmt.Errorf("call: %w", &rpc.RemoteError{Code: code, Message: message})
 }
@@ -86,13 +91,13 @@ func TestHintsAreFollowedAtOnce(t *testing.T) {
 		start := g.Host.Clock.Now()
 		since := func() time.Duration { return node.Since(g.Host.Clock, start) }
 		s := g.Search()
-		require.Equal(t, "ac", ask(t.Context(), &s, map[string][]error{"a": {refusal(rpc.CodeNotLeader, "host-c c")}}))
+		require.Equal(t, "ac", ask(t.Context(), &s, map[string][]error{"a": {redirectTo("c")}}))
 		require.Zero(t, since())
 		s = g.Search()
 		require.Equal(t, "c", ask(t.Context(), &s, nil), "who led last is asked first")
 
 		// Two hosts that take each other for the leader do not make a busy loop.
-		toA, toC := refusal(rpc.CodeNotLeader, "host-a a"), refusal(rpc.CodeNotLeader, "host-c c")
+		toA, toC := redirectTo("a"), redirectTo("c")
 		s = g.Search()
 		require.Equal(t, "cacac", ask(t.Context(), &s, map[string][]error{"a": {toC, toC}, "c": {toA, toA}}))
 		require.GreaterOrEqual(t, since(), pauseMin/2)
@@ -102,7 +107,7 @@ func TestHintsAreFollowedAtOnce(t *testing.T) {
 		g.Trusts = func(address string) bool { return address != "x" }
 		s = g.Search()
 		require.Equal(t, "cbc",
-			ask(t.Context(), &s, map[string][]error{"c": {toC}, "b": {refusal(rpc.CodeNotLeader, "host-x x")}}))
+			ask(t.Context(), &s, map[string][]error{"c": {toC}, "b": {redirectTo("x")}}))
 		require.GreaterOrEqual(t, since(), pauseMin/2+pauseMin)
 	})
 }
@@ -114,7 +119,7 @@ func TestALateFailureLeavesTheLeader(t *testing.T) {
 	require.True(t, late.Choose())
 	require.Equal(t, "a", late.Address)
 	other := g.Search()
-	require.Equal(t, "ab", ask(t.Context(), &other, map[string][]error{"a": {refusal(rpc.CodeNotLeader, "host-b b")}}))
+	require.Equal(t, "ab", ask(t.Context(), &other, map[string][]error{"a": {redirectTo("b")}}))
 	late.Failed(rpc.ErrUnknown)
 	next := g.Search()
 	require.Equal(t, "b", ask(t.Context(), &next, nil))
@@ -173,7 +178,7 @@ func giveUp(ctx context.Context, s Search) {
 func ledByC(t *testing.T) *Group {
 	g := hosts(t)
 	s := g.Search()
-	require.Equal(t, "ac", ask(t.Context(), &s, map[string][]error{"a": {refusal(rpc.CodeNotLeader, "host-c c")}}))
+	require.Equal(t, "ac", ask(t.Context(), &s, map[string][]error{"a": {redirectTo("c")}}))
 	g.Refresh = func(context.Context) { t.Error("a request without a caller has refreshed the group") }
 	return g
 }
@@ -234,7 +239,7 @@ func (lateContext) Deadline() (time.Time, bool) { return time.Now(), true }
 
 func TestOnlyAHintCountsAtTheDeadline(t *testing.T) {
 	for next, err := range map[string]error{
-		"c": fmt.Errorf("%w: %w", rpc.ErrUnknown, context.DeadlineExceeded), "b": refusal(rpc.CodeNotLeader, "host-b b"),
+		"c": fmt.Errorf("%w: %w", rpc.ErrUnknown, context.DeadlineExceeded), "b": redirectTo("b"),
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := ledByC(t)

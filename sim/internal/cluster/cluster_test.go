@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node/exitcause"
 	"chasqui/node/level"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/scenario"
@@ -21,6 +22,7 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 		full       bool // the disk
 		used       bool // the disk has data
 		removing   bool
+		release    bool // takes part in the run
 		failpoints string
 		violates   bool
 		rejoins    bool
@@ -32,17 +34,17 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 		{name: "an error", end: world.End{Code: ExitError, Detail: "port in use"}, violates: true},
 		{name: "an error on a bad disk", end: world.End{Code: ExitError, Detail: "disk full"}, troubled: true},
 		{name: "too little room to begin on an empty disk", end: world.End{Code: ExitError,
-			Detail: "disk full: 8 bytes are free, 18 are needed to begin"}, full: true},
+			Detail: "disk full [exit:no-space-to-begin]"}, full: true},
 		{name: "the same on a disk with data", end: world.End{Code: ExitError,
-			Detail: "disk full: 8 bytes are free, 18 are needed to begin"}, full: true, used: true, violates: true},
+			Detail: "disk full [exit:no-space-to-begin]"}, full: true, used: true, violates: true},
 		{name: "too little room for the first segment", end: world.End{Code: ExitError,
-			Detail: "make segment 1: disk full"}, full: true, used: true},
+			Detail: "disk full [exit:no-space-to-journal]"}, full: true, used: true},
 		{name: "the same for a later segment", end: world.End{Code: ExitError,
 			Detail: "make segment 11: disk full"}, full: true, used: true, violates: true},
 		{name: "another error on a full disk", end: world.End{Code: ExitError, Detail: "port in use"}, full: true,
 			violates: true},
-		{name: "a request to rejoin", end: world.End{Code: ExitError, Detail: "start with --rejoin"}, violates: true},
-		{name: "a request to rejoin from a bad disk", end: world.End{Code: ExitError, Detail: "start with --rejoin"},
+		{name: "a request to rejoin", end: world.End{Code: ExitError, Detail: "lost [exit:needs-data]"}, violates: true},
+		{name: "a request to rejoin from a bad disk", end: world.End{Code: ExitError, Detail: "lost [exit:needs-data]"},
 			troubled: true, rejoins: true},
 		{name: "a panic", end: world.End{Code: ExitPanic, Detail: "panic: index out of range"}, violates: true},
 		{name: "a panic on a bad disk", end: world.End{Code: ExitPanic, Detail: "panic: index out of range"}, troubled: true,
@@ -51,20 +53,27 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 			failpoints: "x=panic"},
 		{name: "that panic without a failpoint", end: world.End{Code: ExitPanic, Detail: "panic: failpoint panic"},
 			violates: true},
-		{name: "removed", end: world.End{Code: ExitError, Detail: "host backend-1 was removed from the cluster"},
+		{name: "removed", end: world.End{Code: ExitError, Detail: "gone [exit:removed]"},
 			violates: true},
 		{name: "removed, as an operator has asked", end: world.End{Code: ExitError,
-			Detail: "host backend-1 was removed from the cluster"}, removing: true},
+			Detail: "gone [exit:removed]"}, removing: true},
 		{
 			name: "removed, with the code of this version", removing: true,
-			end: world.End{Code: ExitRefused, Detail: "host backend-1 was removed from the cluster"},
+			end: world.End{Code: ExitRefused, Detail: "gone [exit:removed]"},
 		},
+		{name: "removed, in the words of a release", release: true, removing: true,
+			end: world.End{Code: ExitRefused, Detail: "host backend-1 was removed from the cluster"}},
+		{name: "these words without a release", troubled: true,
+			end: world.End{Code: ExitError, Detail: "start with --rejoin"}},
 		{name: "killed", end: world.End{Crash: world.CrashKill}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := scenario.Steady()
 			r := New(kernel.New(s, nil), Config{})
 			r.Build()
+			if c.release {
+				r.Versions.Release.Level = 12
+			}
 			m := r.Member("backend-1")
 			m.StopRequested, m.Removing = c.asked, c.removing
 			if c.troubled {
@@ -156,7 +165,7 @@ func TestACommandMayFailButNotPanic(t *testing.T) {
 func TestAProgramIsJudgedByItsOwnVersion(t *testing.T) {
 	r := &Versions{Run: kernel.New(&scenario.Scenario{Versions: scenario.VersionNext}, nil), level: level.Newest + 1}
 	m := &Member{RanOther: false, NextIsOther: true}
-	require.True(t, r.refused(m, "start a newer version of chasqui"))
+	require.True(t, r.refused(m, exitcause.Causes{exitcause.TooOld: ""}))
 	m.RanOther = true
-	require.False(t, r.refused(m, "start a newer version of chasqui"), "the later version must not be refused")
+	require.False(t, r.refused(m, exitcause.Causes{exitcause.TooOld: ""}), "the later version must not be refused")
 }

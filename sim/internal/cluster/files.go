@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 
+	"chasqui/node/exitcause"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/internal/pki"
 	"chasqui/sim/scenario"
@@ -54,14 +55,16 @@ func (f *Files) GiveKeyring(keyring []byte) {
 	}
 }
 
-// damagedFile matches the last output of a host whose keyring, file of public keys or file of a setting is damaged.
-var damagedFile = regexp.MustCompile(`(?:read keyring|If the file is damaged, copy) ([^ :]+)|` +
-	`/data/(` + regexp.QuoteMeta(settingsFolder) + `[/a-z-]*)`)
+// settingPath matches the path of the file of a setting.
+var settingPath = regexp.MustCompile(`/data/(` + regexp.QuoteMeta(settingsFolder) + `[/a-z-]*)`)
 
-// restoreDamaged gives a host another frontend's copy of the file that its last output names.
-func (f *Files) restoreDamaged(m *Member, lastOutput string) {
-	if match := damagedFile.FindStringSubmatch(lastOutput); match != nil {
-		f.restore(m, match[1]+match[2])
+// restoreDamaged gives a host another frontend's copy of its keyring, its file of public keys or the file of a setting,
+// if the host has exited because of that file.
+func (f *Files) restoreDamaged(m *Member, causes exitcause.Causes, lastOutput string) {
+	if causes.Has(exitcause.FileDamaged) {
+		f.restore(m, causes[exitcause.FileDamaged])
+	} else if match := settingPath.FindStringSubmatch(lastOutput); match != nil {
+		f.restore(m, match[1])
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/node/exitcause"
 	"chasqui/sim/bugs"
 	"chasqui/sim/disk"
 	"chasqui/sim/onecommand"
@@ -213,6 +214,11 @@ var ownPin = regexp.MustCompile(`^\S+ \S+ \S+ SHA256:\S+$`)
 
 // exited judges a server that has ended by itself, and reacts as an operator would.
 func (c *Cluster) exited(m *Member, end world.End) {
+	var causes exitcause.Causes
+	causes, end.Detail = exitcause.Parse(end.Detail)
+	if c.Versions.Release.Level > 0 {
+		addLevel12Causes(causes, end.Detail)
+	}
 	c.Tell(
 		[]*Member{m}, "exit",
 		fmt.Sprintf("%s exits with code %d: %s", m.Spec.Name, end.Code, LastLine(end.Detail)),
@@ -227,34 +233,32 @@ func (c *Cluster) exited(m *Member, end world.End) {
 	case end.Code == ExitPanic && c.Scenario.Failpoints[m.Spec.Name] != "" &&
 		strings.Contains(end.Detail, "failpoint panic"):
 		c.Effective[scenario.Failpoint]++
-	case c.Versions.refused(m, end.Detail):
+	case c.Versions.refused(m, causes):
 		c.Tell([]*Member{m}, "operator", m.Spec.Name+" gets the newer version again")
 		c.Checked[RuleRefused]++
 		m.NextIsOther = !m.RanOther
 	case (end.Code == ExitError || end.Code == ExitFailed) && m.Host.WallSkew() > followedJumpMax &&
-		strings.Contains(end.Detail, "days after this server last ran"):
+		causes.Has(exitcause.ClockJumped):
 		// A single machine waits for its clock to be corrected.
-	case end.Code == ExitError && m.Removing && strings.Contains(end.Detail, "was removed from the cluster"):
+	case end.Code == ExitError && m.Removing && causes.Has(exitcause.Removed):
 		m.Presence = Removed // the operator was not told that it was done
-	case end.Code == ExitError && strings.Contains(end.Detail, "no metadata host could say") &&
-		c.Hooks.FaultSince(m.StartedAt):
+	case end.Code == ExitError && causes.Has(exitcause.JoinUndecided) && c.Hooks.FaultSince(m.StartedAt):
 		// A host tries to join only for some time.
-	case end.Code == ExitError && m.Invited && strings.Contains(end.Detail, "the token is not for a manager"):
+	case end.Code == ExitError && m.Invited && causes.Has(exitcause.NoManagerToken):
 		c.reinviteManager(m)
-	case end.Code == ExitError && m.InvitedBeforeSleep && strings.Contains(end.Detail, "chasqui host invite"):
+	case end.Code == ExitError && m.InvitedBeforeSleep && causes.Has(exitcause.NeedsInvitation):
 		c.Reinvite(m) // the invitation has expired
 	case end.Code == ExitFailed && badDisk && !(c.Versions.Release.Level == 0 && damagedAtStart.MatchString(end.Detail)):
 	case m.GivenUp && badDisk && (end.Code == ExitDamaged || end.Code == ExitError):
 		m.Presence = Removed // with an empty disk it would join as a new host
-	case end.Code == ExitDamaged && badDisk, end.Code == ExitError && badDisk &&
-		strings.Contains(end.Detail, "--rejoin"):
+	case end.Code == ExitDamaged && badDisk, end.Code == ExitError && badDisk && causes.Has(exitcause.NeedsData):
 		if !c.Hooks.Repairs(m) {
 			c.ReplaceDisk(m)
 		}
-	case end.Code == ExitError && badDisk && strings.Contains(end.Detail, knownName+" can be deleted"):
+	case end.Code == ExitError && badDisk && causes.Has(exitcause.KnownDamaged):
 		c.Tell([]*Member{m}, "operator", "the file "+knownName+" of "+m.Spec.Name+" is deleted")
 		c.remove(m, knownName)
-	case end.Code == ExitError && badDisk && strings.Contains(end.Detail, "the key of this host: ") &&
+	case end.Code == ExitError && badDisk && causes.Has(exitcause.KeyDamaged) &&
 		m.Spec.Role == scenario.RoleServe && len(c.Consoles) > 0:
 		c.Tell([]*Member{m}, "operator", m.Spec.Name+" has lost its key, and is replaced")
 		c.Wipe(m)
@@ -264,10 +268,10 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		m.Spec.Role == scenario.RoleServe && ownPin.MatchString(end.Detail):
 		c.Reinvite(m) // releases store the known keys without a checksum, and the host's own entry may rot
 	case end.Code == ExitError && badDisk:
-		c.Files.restoreDamaged(m, end.Detail)
-	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
+		c.Files.restoreDamaged(m, causes, end.Detail)
+	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && causes.Has(exitcause.NoSpaceToBegin):
 		// A new folder needs more room than one that is in use.
-	case end.Code == ExitError && strings.Contains(end.Detail, "make segment 1: disk full") && m.Disk.LacksRoom():
+	case end.Code == ExitError && causes.Has(exitcause.NoSpaceToJournal) && m.Disk.LacksRoom():
 		// The disk has filled while the new host waited to join.
 	default:
 		c.Violate(

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/node/exitcause"
 	"chasqui/node/level"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/scenario"
@@ -96,8 +97,8 @@ func (v *Versions) earlierLevel() int {
 }
 
 // refused reports whether a program has ended because the level has risen, and rightly so.
-func (v *Versions) refused(m *Member, lastOutput string) bool {
-	return v.Outdated(m) && strings.Contains(lastOutput, "start a newer version of chasqui")
+func (v *Versions) refused(m *Member, causes exitcause.Causes) bool {
+	return v.Outdated(m) && causes.Has(exitcause.TooOld)
 }
 
 // CorrectClocks has an operator set the clocks of frontends that refuse all signatures, if a balancer has a release up

@@ -14,15 +14,17 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/protocol"
 	"chasqui/node"
 	"chasqui/node/rpc"
 )
@@ -141,21 +143,19 @@ func (c *Connection) Explain(what string, err error) error {
 		return cli.Unavailable("%s: the server at %s is not an SQS service (HTTP status %d): check --endpoint",
 			what, c.endpoint, status)
 	case known:
-		text := fmt.Sprintf("%s: %s (%s)", what, api.ErrorMessage(), api.ErrorCode())
-		if more := adviceOn(api.ErrorCode(), api.ErrorMessage()); more != "" {
-			text += ": " + more
-		}
+		rejection := &Rejection{What: what, Code: api.ErrorCode(), Message: api.ErrorMessage()}
+		rejection.Advice = adviceOn(rejection.Code, rejection.Message)
 		switch {
-		case NoSuchQueue[api.ErrorCode()]:
-			return cli.NotFound("%s", text)
-		case strings.HasSuffix(api.ErrorCode(), "QueueDeletedRecently"):
-			return fmt.Errorf("%s: %w", text, ErrDeletedRecently)
+		case NoSuchQueue[rejection.Code]:
+			return cli.NotFound("%w", rejection)
+		case strings.HasSuffix(rejection.Code, "QueueDeletedRecently"):
+			return fmt.Errorf("%w: %w", rejection, ErrDeletedRecently)
 		case status == http.StatusPreconditionFailed:
-			return fmt.Errorf("%s: %w", text, ErrChanged)
+			return fmt.Errorf("%w: %w", rejection, ErrChanged)
 		case status >= http.StatusInternalServerError:
-			return cli.Unavailable("%s", text)
+			return cli.Unavailable("%w", rejection)
 		}
-		return errors.New(text)
+		return rejection
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return cli.Unavailable("no service is listening at %s: start one with \"chasqui dev\", "+
 			"or specify another with --endpoint", c.endpoint)
@@ -176,19 +176,15 @@ func (c *Connection) Explain(what string, err error) error {
 	}
 }
 
-// The commands are clients of the SQS API, and may talk to AWS or to any released version. The API has one error code
-// for many causes, so the functions below also read the message of a response where the code is not enough.
-
-// notCarriedOut is in the message of a ServiceUnavailable error of chasqui if the request had no effect.
-const notCarriedOut = "not carried out"
-
 // refused reports whether an error of one attempt certainly means that the request had no effect.
 func refused(err error) bool {
 	var answer *smithyhttp.ResponseError
 	if errors.As(err, &answer) {
 		status := answer.HTTPStatusCode()
-		return status >= http.StatusMultipleChoices && status < http.StatusInternalServerError ||
-			status == http.StatusServiceUnavailable && strings.Contains(err.Error(), notCarriedOut)
+		if status == http.StatusServiceUnavailable {
+			return protocol.OutcomeOf(answer.Response.Header, err.Error()) == protocol.OutcomeNotCarriedOut
+		}
+		return status >= http.StatusMultipleChoices && status < http.StatusInternalServerError
 	}
 	var network *net.OpError
 	return errors.As(err, &network) && network.Op == "dial"
@@ -225,42 +221,9 @@ const unknownError = "UnknownError"
 var NoSuchQueue = map[string]bool{"AWS.SimpleQueueService.NonExistentQueue": true, "QueueDoesNotExist": true,
 	"NotFound": true}
 
-// adviceOn returns what to do about an error of the API, or "".
-func adviceOn(code, message string) string {
-	if name, found := strings.CutPrefix(message, "Unknown Attribute "); found {
-		if meant := cli.Nearest(strings.TrimSuffix(name, "."), queuefile.AttributeNames()); meant != "" {
-			return "did you mean " + meant + "?"
-		}
-	}
-	if name, found := strings.CutPrefix(message, "Invalid value for the parameter "); found {
-		if values := queuefile.RangeOf(strings.TrimSuffix(name, ".")); values != "" { // the service gave no reason
-			return "its range is " + values
-		}
-	}
-	if advice[code] != "" {
-		return advice[code]
-	}
-	for _, row := range parameterAdvice {
-		if strings.Contains(message, row.parameter) {
-			return row.advice
-		}
-	}
-	return ""
-}
-
-// longDelay is in the refusal of a delay that the queue does not permit.
-const longDelay = "DelaySeconds must be >= 0 and <= "
-
-// parameterAdvice names the flags for parameters that a service misses.
-var parameterAdvice = []struct{ parameter, advice string }{
-	{"MessageGroupId", "specify the message group with --group"},
-	{longDelay, "to set the limit, run chasqui queue set QUEUE ChasquiMaximumDelay=365d"},
-	{"MessageDeduplicationId", "give each message an ID with --dedup-id, or treat identical bodies as duplicates: " +
-		"chasqui queue set QUEUE -a ContentBasedDeduplication=true"},
-}
-
-// BatchError makes an error of the entries of a batch that failed, nil if there are none.
-func BatchError(done string, entries []types.BatchResultErrorEntry) error {
+// BatchError makes an error of the entries of a batch that failed, nil if there are none. result is the
+// ResultMetadata of the response.
+func BatchError(done string, entries []types.BatchResultErrorEntry, result middleware.Metadata) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -273,16 +236,21 @@ func BatchError(done string, entries []types.BatchResultErrorEntry) error {
 	if more := adviceOn(code, message); more != "" {
 		reason += ": " + more
 	}
+	var header http.Header
+	if response, ok := awsmiddleware.GetRawResponse(result).(*smithyhttp.Response); ok {
+		header = response.Header
+	}
 	for _, entry := range entries {
-		if !entry.SenderFault && !strings.Contains(aws.ToString(entry.Message), notCarriedOut) {
+		outcome := protocol.EntryOutcomeOf(header, aws.ToString(entry.Id), aws.ToString(entry.Message))
+		if !entry.SenderFault && outcome != protocol.OutcomeNotCarriedOut {
 			return cli.Unknown("%s may or may not have been %s", failed, reason)
 		}
 	}
-	if strings.Contains(message, longDelay) {
+	if longDelay.isIn(message) {
 		return cli.Misused("%s %s not %s", failed, were, reason)
 	}
 	text := fmt.Sprintf("%s %s not %s", failed, were, reason)
-	if code == "ReceiptHandleIsInvalid" && strings.Contains(message, "has expired") {
+	if code == "ReceiptHandleIsInvalid" && expiredHandle.isIn(message) {
 		return &HandleExpiredError{text}
 	}
 	return errors.New(text)

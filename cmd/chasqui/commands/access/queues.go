@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -77,11 +78,14 @@ func (c *Connection) QueueMeant(ctx context.Context, name string) (*string, erro
 	for _, url := range page.QueueUrls {
 		names = append(names, QueueName(url))
 	}
-	if meant := cli.Nearest(name, names); meant != "" {
-		problem := strings.TrimSuffix(err.Error(), ": "+adviceOnMissing) // do not advise to create the typo
-		return nil, cli.NotFound("%s: did you mean %s?", problem, meant)
+	meant := cli.Nearest(name, names)
+	if meant == "" {
+		return nil, err
 	}
-	return nil, err
+	if rejection, ok := errors.AsType[*Rejection](err); ok { // do not advise to create the typo
+		err = &Rejection{What: rejection.What, Code: rejection.Code, Message: rejection.Message}
+	}
+	return nil, cli.NotFound("%w: did you mean %s?", err, meant)
 }
 
 // QueueARN returns the ARN of a queue given by name or URL.
@@ -218,7 +222,7 @@ func (c *Connection) WithDeadLetterQueue(ctx context.Context, name string, link 
 	}
 	if account := c.CallerAccount(ctx); account != "" {
 		err := link("arn:aws:sqs:" + c.Options().Region + ":" + account + ":" + name)
-		if err != nil && cli.ExitCode(err, 0) != cli.ExitNotFound && !strings.Contains(err.Error(), missingTarget) {
+		if err != nil && cli.ExitCode(err, 0) != cli.ExitNotFound && !HasCause(err, missingTarget) {
 			return err
 		}
 	}
@@ -227,9 +231,6 @@ func (c *Connection) WithDeadLetterQueue(ctx context.Context, name string, link 
 	}
 	return link(*arn)
 }
-
-// missingTarget is in the rejection of a RedrivePolicy whose queue does not exist. SQS has no error code for that.
-const missingTarget = "Dead letter target does not exist"
 
 // Create creates a queue, a FIFO queue if the name ends so, and returns its URL.
 func (c *Connection) Create(ctx context.Context, name string, attributes, tags map[string]string,

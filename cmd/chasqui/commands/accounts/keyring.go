@@ -12,6 +12,7 @@ import (
 	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/exitcause"
 )
 
 // KeyringCommands are the commands that change or copy a keyring.
@@ -39,7 +40,7 @@ func ReadKeyring(g *cli.Global, file string) (keyring *encryption.Keyring, err e
 		keyring, err = encryption.Parse(string(text))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read keyring %s: %w", file, err)
+		return nil, fmt.Errorf("read keyring %s: %w%s", file, err, exitcause.FileTag(file))
 	}
 	return keyring, nil
 }

@@ -228,7 +228,7 @@ func (r *benchRun) send(ctx context.Context) {
 		}
 		answer, err := r.connection.SendMessageBatch(ctx, batch)
 		if err == nil {
-			err = access.BatchError("sent", answer.Failed)
+			err = access.BatchError("sent", answer.Failed, answer.ResultMetadata)
 		}
 		if ctx.Err() == nil {
 			r.sent.note(node.Since(r.clock, due), r.Batch, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/aws/smithy-go/middleware"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
@@ -29,7 +30,7 @@ func TestMessagesThatMoveOnTheDiskAreCancelled(t *testing.T) {
 		require.Len(t, found, 1)
 		if *found[0].ReceiptHandle != place {
 			return access.BatchError("deleted", []types.BatchResultErrorEntry{{Code: aws.String("ReceiptHandleIsInvalid"),
-				Message: aws.String("The receipt handle has expired"), SenderFault: true}})
+				Message: aws.String("The receipt handle has expired"), SenderFault: true}}, middleware.Metadata{})
 		}
 		gone := *found[0].MessageId
 		if gone == "a" {

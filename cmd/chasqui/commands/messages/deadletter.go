@@ -316,8 +316,7 @@ func (l *redriveLine) left(queue string) error {
 // elsewhere says where the dead letters of a queue are if a redrive failed because that is another queue. Otherwise it
 // returns why.
 func elsewhere(ctx context.Context, c *access.Connection, name string, why error) error {
-	// SQS has no error code of its own for this case.
-	if !strings.Contains(why.Error(), "must be configured as a Dead Letter Queue") {
+	if !access.HasCause(why, access.NoDeadLetterQueue) {
 		return why
 	}
 	url, err := c.QueueURL(ctx, name)

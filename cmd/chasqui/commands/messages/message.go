@@ -500,8 +500,8 @@ func (b *batchSender) flush(ctx context.Context) error {
 	for _, entry := range answer.Failed {
 		refused = append(refused, aws.ToString(entry.Id))
 	}
-	return errors.Join(b.stored(lines), b.located(access.BatchError("sent to "+access.QueueName(*b.url), answer.Failed),
-		refused...))
+	failure := access.BatchError("sent to "+access.QueueName(*b.url), answer.Failed, answer.ResultMetadata)
+	return errors.Join(b.stored(lines), b.located(failure, refused...))
 }
 
 // located adds to an error the numbers of the bodies that it is about, and that of the last one that was sent.

@@ -21,6 +21,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/protocol"
 	"chasqui/node/textfile"
 )
 
@@ -39,6 +40,7 @@ type entry struct {
 // reply is what a fake service answers. With no status the connection breaks: the answer is lost.
 type reply struct {
 	status     int
+	outcome    string  // the value of protocol.OutcomeHeader
 	Type       string  `json:"__type,omitempty"`
 	Message    string  `json:"message,omitempty"`
 	Messages   []entry `json:",omitempty"`
@@ -60,6 +62,9 @@ func connectTo(t *testing.T, answer func(action string, entries []entry) reply) 
 			panic(http.ErrAbortHandler)
 		}
 		w.Header().Set("Content-Type", "application/x-amz-json-1.0")
+		if reply.outcome != "" {
+			w.Header().Set(protocol.OutcomeHeader, reply.outcome)
+		}
 		w.WriteHeader(reply.status)
 		_ = json.NewEncoder(w).Encode(reply) // the client may have gone
 	}))
@@ -213,6 +218,18 @@ func TestSendSaysWhichLinesAreMissing(t *testing.T) {
 	require.Equal(t, 9, stored)
 }
 
+func TestTheHeaderSaysWhetherAnEntryMayHaveBeenSent(t *testing.T) {
+	for outcome, code := range map[string]int{"1=not-carried-out": 0, "1=unknown": cli.ExitUnknown, "": cli.ExitUnknown} {
+		sender := senderTo(connectTo(t, func(string, []entry) reply {
+			failed := entry{ID: "1", Code: "ServiceUnavailable", Message: "Try again."}
+			return reply{status: http.StatusOK, outcome: outcome, Failed: []entry{failed}}
+		}), new(int))
+		err := sender.send(t.Context(), given([]string{"a"}))
+		require.ErrorContains(t, err, "Try again.")
+		require.Equal(t, code, cli.ExitCode(err, 0), outcome)
+	}
+}
+
 // Files from Windows and spreadsheets give the same messages. What would be garbled is refused before it is sent.
 func TestLinesAsPeopleSaveThem(t *testing.T) {
 	for _, c := range []struct{ lines, sent, err string }{
@@ -320,7 +337,11 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 	unavailable := func(text string) reply {
 		return reply{status: http.StatusServiceUnavailable, Type: "ServiceUnavailable", Message: text}
 	}
-	refused, lost := unavailable("The request was not carried out. Try again."), reply{}
+	refused, lost := unavailable("Try again."), reply{}
+	refused.outcome = "not-carried-out"
+	ofLevel12 := unavailable("The request was not carried out. Try again.")
+	quoting := unavailable("It is unknown whether it was not carried out.")
+	quoting.outcome = "unknown"
 	for _, c := range []struct {
 		name    string
 		answers []reply
@@ -331,6 +352,8 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 			"Odd. (InvalidMessageContents)"},
 		{"not SQS", []reply{{status: 404}}, cli.ExitUnavailable, "is not an SQS service"},
 		{"certainly refused", []reply{refused, refused, refused}, cli.ExitUnavailable, "Try again."},
+		{"refused by level 12", []reply{ofLevel12}, cli.ExitUnavailable, "Try again."},
+		{"the header wins", []reply{quoting}, cli.ExitUnknown, "It is unknown"},
 		{"lost and then refused", []reply{lost, refused, refused}, cli.ExitUnknown, "Try again."},
 		{"lost", []reply{lost, lost, lost}, cli.ExitUnknown, "no answer"},
 		{"internal error", []reply{{status: 500, Type: "InternalError", Message: "Lost it."}}, cli.ExitUnknown,

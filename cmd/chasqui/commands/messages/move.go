@@ -294,7 +294,7 @@ func (m *move) some(ctx context.Context, messages []types.Message) (sent []types
 			sent = append(sent, messages[i])
 		}
 	}
-	return sent, m.twice(access.BatchError("sent to "+access.QueueName(*m.to), answer.Failed))
+	return sent, m.twice(access.BatchError("sent to "+access.QueueName(*m.to), answer.Failed, answer.ResultMetadata))
 }
 
 // twice adds to an error of a send where else the messages are, if they may have been stored all the same.

@@ -246,7 +246,8 @@ func deleteMessages(ctx context.Context, c *access.Connection, url *string, mess
 		if err != nil {
 			return c.Explain("delete from "+access.QueueName(*url), err)
 		}
-		if err := access.BatchError("deleted from "+access.QueueName(*url), answer.Failed); err != nil {
+		err = access.BatchError("deleted from "+access.QueueName(*url), answer.Failed, answer.ResultMetadata)
+		if err != nil {
 			return err
 		}
 	}

@@ -192,7 +192,7 @@ func (f *scheduleFlags) find(
 		return nil, nil, nil, err
 	}
 	attributes, err := c.Attributes(ctx, url, schedulesAttribute)
-	if err != nil && strings.Contains(err.Error(), "(InvalidAttributeName)") && s.ServedBy(g, selected, &f.ClusterFlags) {
+	if access.HasCode(err, "InvalidAttributeName") && s.ServedBy(g, selected, &f.ClusterFlags) {
 		found, err = f.peekSchedules(ctx, g, *url)
 		return c, url, found, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"chasqui/backend"
+	"chasqui/backend/history"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/cmd/chasqui/cli"
@@ -209,10 +210,11 @@ Examples:
 
 // eventLine is one moment in the life of a message.
 type eventLine struct {
-	Time      time.Time `json:"time"`
-	Queue     string    `json:"queue"`
-	Event     string    `json:"event"`
-	RequestID string    `json:"request_id,omitempty"`
+	Time      time.Time    `json:"time"`
+	Queue     string       `json:"queue"`
+	Kind      history.Name `json:"kind"`
+	Event     string       `json:"event"`
+	RequestID string       `json:"request_id,omitempty"`
 }
 
 // Run tells the life of a message.
@@ -238,7 +240,8 @@ func (c *traceCommand) Run(g *cli.Global, m *Command) error {
 		var lines []eventLine
 		var rows [][]string
 		for i := range life {
-			l := eventLine{Time: time.UnixMilli(life[i].AtMs).UTC(), Queue: life[i].Queue, Event: life[i].Text}
+			l := eventLine{Time: time.UnixMilli(life[i].AtMs).UTC(), Queue: life[i].Queue, Kind: life[i].Name(),
+				Event: life[i].Text}
 			if request := life[i].Request; request != (queue.RequestID{}) {
 				l.RequestID = request.String()
 			}

@@ -70,6 +70,7 @@ type queueSource struct {
 	InFlight      int            `json:"inFlight"`
 	QuietSinceMs  int64          `json:"quietSinceMs"`
 	Trouble       string         `json:"trouble"`
+	NoKey         bool           `json:"noKey,omitempty"`
 	Senders       []sourceSender `json:"senders"`
 	// frontend/services/source/emptycheck.go explains these. A service that cannot look has no IdleSinceMs.
 	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`

@@ -87,8 +87,8 @@ func (s queueSettings) change(ctx context.Context, c *access.Connection, url str
 		has, err := c.Attributes(ctx, &url, types.QueueAttributeNameRedrivePolicy)
 		if err == nil {
 			unchanged = access.AsRead(has, access.RedrivePolicyAttribute)
-		} else if s.DLQ == "" || !strings.Contains(err.Error(), "AccessDenied") { // --dlq needs no right to read
-			return nil, err
+		} else if s.DLQ == "" || !access.HasCode(err, "AccessDenied", "AccessDeniedException") {
+			return nil, err // otherwise it continues, because --dlq needs no permission to read
 		}
 		if before, err := queuefile.ParseRedrivePolicy(has[access.RedrivePolicyAttribute]); err == nil {
 			if s.DLQ == "" && before.Name != "" { // a new queue would take the name of a deleted one that can be restored

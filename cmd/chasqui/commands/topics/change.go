@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -28,8 +27,7 @@ func setTogether(ctx context.Context, changes map[string]string,
 	if err == nil {
 		err = set(severalAttribute, string(text))
 	}
-	// AWS and earlier versions do not know the attribute, and have no error code for that.
-	return !isRefusal(ctx, err) || !strings.Contains(err.Error(), "AttributeName"), err
+	return !isRefusal(ctx, err) || !access.HasCause(err, access.UnknownAttribute), err // AWS does not know it
 }
 
 // changeSubscription gives a subscription other settings, all at once if the service can do that.
@@ -92,7 +90,7 @@ func changeScope(ctx context.Context, c *access.Connection, one *Subscription, i
 		both = listOf("$or", flatFilter(is[filterAttribute], ""), flatFilter(shall[filterAttribute], ""))
 	}
 	err := through(both)
-	if isRefusal(ctx, err) && exceedsLimit.MatchString(err.Error()) {
+	if isRefusal(ctx, err) && access.HasCause(err, access.FilterTooComplex, access.FilterHasManyKeys) {
 		err = through("")
 	}
 	if err == nil || isRefusal(ctx, err) && !changed {
@@ -108,9 +106,6 @@ func changeScope(ctx context.Context, c *access.Connection, one *Subscription, i
 	return fmt.Errorf("%w; the subscription may get messages that do not match its filter until you run the command again",
 		err)
 }
-
-// exceedsLimit matches the refusals of a filter that is too large. SNS has no error code for them.
-var exceedsLimit = regexp.MustCompile(`too complex|more than \d+ keys`)
 
 // set changes an attribute of a subscription, or removes it if the value is "".
 func (one *Subscription) set(ctx context.Context, c *access.Connection, name, value string,

@@ -94,7 +94,7 @@ func (p *preparation) beforeChange(ctx context.Context) error {
 		return nil
 	}
 	err := dryRun()
-	if err != nil && (strings.Contains(err.Error(), "AttributeName") || strings.Contains(err.Error(), dryRunAttribute)) {
+	if access.HasCause(err, access.UnknownAttribute, dryRunAttribute) {
 		return nil // an earlier version or an emulator, which has no error code for an unknown attribute
 	}
 	return err

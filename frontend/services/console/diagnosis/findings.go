@@ -93,7 +93,7 @@ func (d *Diagnosis) AddStatus(status *metadata.Status) {
 func (d *Diagnosis) AddProblems(reporter string, problems ...health.Problem) {
 	for _, p := range problems {
 		f := Finding{Code: p.Code, Severity: p.Code.Severity(), Host: reporter, Subject: p.Subject, Text: p.Text,
-			Remedy: p.Code.Remedy(), replicaHosts: p.ReplicaHosts(), failure: p.RequestFailure(), link: p.Link()}
+			Remedy: p.Code.Remedy(), replicaHosts: p.Details.Hosts, failure: p.Details.Failure, link: p.Details.Link}
 		if p.Code.FailsRequests() || f.Severity == health.Notice {
 			f.Host = "" // several frontends may report the problem
 		}

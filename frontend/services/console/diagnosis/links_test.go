@@ -15,8 +15,8 @@ func TestOperatorsAreNotToldToStartAHostThatRuns(t *testing.T) {
 		d.AddProblems("a", health.Problem{Code: health.HostDown, Subject: id, Text: "silent"})
 	}
 	d.AddProblems("a",
-		health.Problem{Code: health.LinkBroken, Subject: link.Subject(), Text: link.Text("b:9350", "it is silent")},
-		health.Problem{Code: health.ReplicaMissing, Subject: "slot-0", Text: health.SilentReplicasText(3, []string{"b"})})
+		link.Problem("b:9350", "it is silent"),
+		health.SilentReplicas("slot-0", 3, []string{"b"}))
 	remedies := map[string]string{}
 	for _, incident := range d.Incidents() {
 		remedies[incident.Host+incident.Subject] = incident.Remedy

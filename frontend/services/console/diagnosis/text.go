@@ -265,7 +265,10 @@ func (c Concern) sentence() concernSentence {
 	case deletesLate:
 		s.After = ": " + c.late.String()
 	case deadLettersWait:
-		s.After = ": " + strings.Replace(waiting, "message", "dead letter", 1)
+		s.After = ": " + count(c.waiting) + " dead letters waiting"
+		if c.waiting == 1 {
+			s.After = ": 1 dead letter waiting"
+		}
 	case messageStuck:
 		s.After = ": consumers have been failing on " + message
 		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)

@@ -124,7 +124,7 @@ func TestWithoutAFrontendNoClientIsServed(t *testing.T) {
 
 // A frontend knows only its own requests, and others may carry out those that they get.
 func TestAFrontendDoesNotSpeakForOthers(t *testing.T) {
-	fails := health.Problem{Code: health.SendsFail, Subject: "1/orders", Text: "All sends fail: a disk is full."}
+	fails := health.RequestFailure{Share: health.ShareAll, Cause: "a disk is full"}.Problem(health.SendsFail, "1/orders")
 	for want, other := range map[string][]health.Problem{"All sends fail: a disk is full.": {fails},
 		"Sends fail: a disk is full.": nil} {
 		status := &metadata.Status{Edge: metadata.EdgeViews{
@@ -175,8 +175,7 @@ func TestOneIncidentIsOneProblem(t *testing.T) {
 	silent := health.Problem{Code: health.HostDown, Subject: "backend-1", Text: "it is not responding to the other hosts",
 		Age: time.Minute}
 	lacks := func(slot string) health.Problem {
-		return health.Problem{Code: health.ReplicaMissing, Subject: slot,
-			Text: "2 of 3 replicas work: backend-1 does not answer the leader"}
+		return health.SilentReplicas(slot, 3, []string{"backend-1"})
 	}
 	full := health.Problem{Code: health.DiskFull, Text: "no room"}
 	for _, c := range []struct {
@@ -213,12 +212,12 @@ func TestOneIncidentIsOneProblem(t *testing.T) {
 func TestAHostDoesNotExplainTheReplicasOfAnother(t *testing.T) {
 	d := newDiagnosis()
 	d.AddProblems("", health.Problem{Code: health.HostDown, Subject: "leader", Text: "silent"},
-		health.Problem{Code: health.ReplicaMissing, Subject: "slot-1", Text: health.SilentReplicasText(3, []string{"b"})})
+		health.SilentReplicas("slot-1", 3, []string{"b"}))
 	require.Len(t, d.Incidents(), 2)
 }
 
 func TestCustomersDoNotSeeTheCauseOfAFailure(t *testing.T) {
-	fails := health.Problem{Code: health.SendsFail, Subject: "1/q", Text: "All sends fail: backend-1: no room."}
+	fails := health.RequestFailure{Share: health.ShareAll, Cause: "backend-1: no room"}.Problem(health.SendsFail, "1/q")
 	frontend := metadata.EdgeView{EdgeInfo: metadata.EdgeInfo{Role: metadata.RoleFrontend}}
 	for want, frontends := range map[string]metadata.EdgeViews{"All sends fail.": nil, "Sends fail.": {frontend}} {
 		d := newDiagnosis()

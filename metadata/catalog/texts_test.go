@@ -1,0 +1,70 @@
+package catalog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
+)
+
+// Two releases that word their rejections differently have the same state, and therefore the same digest.
+func TestTheWordingOfRejectionsIsNotReplicatedState(t *testing.T) {
+	const results = 1000
+	large := &Result{Queue: &Queue{Tags: map[string]string{"": strings.Repeat("x", requestBytesMax-results*10)}}}
+	largeID := RequestID{15: 1}
+	withWording := func(detail string, level int) (c *Catalog) {
+		c = New()
+		c.Level = level
+		for i := range results {
+			var id RequestID
+			binary.BigEndian.PutUint64(id[:], uint64(i+1))
+			c.results.remember(1, id, &Result{Code: Conflict, Detail: detail}, level)
+		}
+		return c
+	}
+	snapshotOf := func(c *Catalog) []byte {
+		var b bytes.Buffer
+		_, err := c.Snapshot().WriteTo(&b)
+		require.NoError(t, err)
+		return b.Bytes()
+	}
+	for _, level := range []int{feature.UnreplicatedTexts - 1, feature.UnreplicatedTexts} {
+		isCurrent := level == feature.UnreplicatedTexts
+		short, long := withWording("short", level), withWording("a much longer wording", level)
+		require.Equal(t, isCurrent, bytes.Equal(snapshotOf(short), snapshotOf(long)), "level %d", level)
+
+		cached, _ := long.CachedResult(RequestID{7: 1})
+		require.Equal(t, "a much longer wording", cached.Detail, "a retry still gets the explanation")
+
+		short.results.remember(1, largeID, large, level)
+		long.results.remember(1, largeID, large, level)
+		require.Equal(t, results+1, short.results.byAge.Len())
+		require.Equal(t, isCurrent, long.results.byAge.Len() == results+1, "level %d", level)
+	}
+
+	short, long := withWording("short", 12), withWording("a much longer wording", 12)
+	short.Level, long.Level = feature.UnreplicatedTexts, feature.UnreplicatedTexts
+	require.Equal(t, snapshotOf(short), snapshotOf(long), "the texts from before the rise count no longer")
+}
+
+func TestAnInvalidatedReportStoresItsReasonAsANumber(t *testing.T) {
+	const text = "its backups are from before the restore into this cluster"
+	invalidatedAt := func(level int) *BackupReport {
+		b := Backups{Reports: []BackupReport{{Destination: "d", Problem: "an earlier problem"}}}
+		b.invalidateReports(InvalidatedByRestore, level)
+		return &b.Reports[0]
+	}
+	old, current := invalidatedAt(12), invalidatedAt(feature.UnreplicatedTexts)
+	require.Equal(t, &BackupReport{Destination: "d", Problem: text}, old)
+	require.Equal(t, &BackupReport{Destination: "d", Invalidation: InvalidatedByRestore}, current)
+	require.Equal(t, msgpack.Encode(old), msgpack.EncodeFor(12, current))
+
+	var decoded BackupReport
+	require.NoError(t, msgpack.Decode(msgpack.Encode(current), &decoded))
+	require.Equal(t, text, decoded.Explain())
+}

@@ -1,0 +1,25 @@
+package hoststatus
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/health"
+	"chasqui/node/level"
+	"chasqui/node/msgpack"
+)
+
+func TestDetailsDoNotDependOnTheText(t *testing.T) {
+	problems := Problems{
+		health.RequestFailure{Share: health.ShareMost, Cause: "no space"}.Problem(health.SendsFail, "q"),
+		health.SilentReplicas("slot-0", 5, []string{"a and b", "c"}),
+		health.Link{From: "a", To: "b"}.Problem("b:1", "timed out"),
+	}
+	for i := range problems {
+		problems[i].Text = "reworded"
+	}
+	var got Problems
+	require.NoError(t, msgpack.Decode(msgpack.EncodeFor(level.Newest, &problems), &got))
+	require.Equal(t, problems, got)
+}
