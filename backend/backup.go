@@ -74,7 +74,7 @@ func (q *CaptureRequest) Fields(f *msgpack.Fields) {
 // Capture makes the leader of a slot capture its state. backup is the ID of the backup. After any error, the backup
 // must start over.
 func (c *Client) Capture(ctx context.Context, slot uint16, backup uint64) error {
-	_, err := callMethod(ctx, c, CaptureRPC, slot, wholeSlot, &CaptureRequest{slot, backup})
+	_, err := callMethod(ctx, c.reader, CaptureRPC, slot, &CaptureRequest{slot, backup})
 	return err
 }
 

@@ -336,13 +336,13 @@ func (c *Consumer) level() int {
 
 // ReportConsumers sends a frontend's report to the leader of report.Slot.
 func (c *Client) ReportConsumers(ctx context.Context, report *ConsumersReport) error {
-	_, err := callMethod(ctx, c, ReportConsumersRPC, report.Slot, wholeSlot, report)
+	_, err := callMethod(ctx, c.reader, ReportConsumersRPC, report.Slot, report)
 	return err
 }
 
 // Consumers returns the reported consumers of the queue queueID, whose first partition must be in slot. With AllQueues,
 // it returns those of all such queues. A consumer that uses several frontends appears once for each.
 func (c *Client) Consumers(ctx context.Context, slot uint16, queueID uint64) ([]Consumer, error) {
-	response, err := callMethod(ctx, c, ConsumersRPC, slot, wholeSlot, &ConsumersRequest{slot, queueID})
+	response, err := callMethod(ctx, c.reader, ConsumersRPC, slot, &ConsumersRequest{slot, queueID})
 	return response.Found, err
 }

@@ -68,7 +68,7 @@ func (l *ListResponse) Fields(f *msgpack.Fields) {
 // List returns statistics of a slot's partitions. To page through all of them, order the query by ID, and set its field
 // After to the last partition of the previous page.
 func (c *Client) List(ctx context.Context, slot uint16, query *queue.Query) (*ListResponse, error) {
-	return callMethod(ctx, c, ListRPC, slot, wholeSlot, &ListRequest{slot, *query})
+	return callMethod(ctx, c.reader, ListRPC, slot, &ListRequest{slot, *query})
 }
 
 // PeekRequest asks for up to MaxCount messages of a partition whose sequence numbers are above After.
@@ -99,9 +99,9 @@ func (a *PeekResponse) Fields(f *msgpack.Fields) {
 // Peek returns messages of a partition without receiving them, oldest first. It skips the messages with sequence
 // numbers up to afterSeq, and returns at most maxCount messages and 1 MiB. The handles of these messages cannot be used
 // to delete them.
-func (c *Client) Peek(ctx context.Context, slot uint16, id queue.PartitionID, afterSeq uint64,
+func (r reader) Peek(ctx context.Context, slot uint16, id queue.PartitionID, afterSeq uint64,
 	maxCount int) ([]queue.Peeked, error) {
-	response, err := callMethod(ctx, c, PeekRPC, slot, id, &PeekRequest{slot, id, afterSeq, maxCount})
+	response, err := callMethod(ctx, r, PeekRPC, slot, &PeekRequest{slot, id, afterSeq, maxCount})
 	return response.Found, err
 }
 
@@ -134,9 +134,9 @@ func (a *GroupsResponse) Fields(f *msgpack.Fields) {
 
 // Groups returns up to maxCount message groups of a partition that have waiting or in-flight messages. spentMs is the
 // time that consumers have spent on all messages of the partition. See queue.State.Groups.
-func (c *Client) Groups(ctx context.Context, slot uint16, id queue.PartitionID,
+func (r reader) Groups(ctx context.Context, slot uint16, id queue.PartitionID,
 	maxCount int) (found []queue.GroupStats, spentMs int64, err error) {
-	response, err := callMethod(ctx, c, GroupsRPC, slot, id, &GroupsRequest{slot, id, maxCount})
+	response, err := callMethod(ctx, r, GroupsRPC, slot, &GroupsRequest{slot, id, maxCount})
 	return response.Found, response.SpentMs, err
 }
 
@@ -184,7 +184,7 @@ func (c *Client) Usage(ctx context.Context, slot uint16, from, to int64, withCur
 	add func(hour int64, records []queue.UsageRecord)) error {
 	request := &UsageRequest{Slot: slot, Hour: from, WithCurrentHour: withCurrentHour}
 	for {
-		response, err := callMethod(ctx, c, UsageRPC, slot, wholeSlot, request)
+		response, err := callMethod(ctx, c.reader, UsageRPC, slot, request)
 		if err != nil {
 			return err
 		}

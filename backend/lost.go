@@ -109,7 +109,7 @@ func (a *LostResponse) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Segment
 func (c *Client) LostSegments(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) ([]LostSegment, error) {
-	response, err := callMethod(ctx, c, LostRPC, slot, id, &LostRequest{slot, id, segment})
+	response, err := callMethod(ctx, c.reader, LostRPC, slot, &LostRequest{slot, id, segment})
 	return response.Segments, err
 }
 
@@ -132,6 +132,6 @@ func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 func (c *Client) GiveUp(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) (messages int, refusal string, err error) {
-	response, err := callMethod(ctx, c, GiveUpRPC, slot, id, &LostRequest{slot, id, segment})
+	response, err := callMethod(ctx, c.reader, GiveUpRPC, slot, &LostRequest{slot, id, segment})
 	return response.Messages, response.Refusal, err
 }

@@ -29,16 +29,12 @@ type EmptyResponse struct{}
 // Fields does nothing.
 func (*EmptyResponse) Fields(*msgpack.Fields) {}
 
-// wholeSlot takes the place of a partition's ID in a call that concerns a whole slot. It selects the slot's leader.
-var wholeSlot = queue.PartitionID{}
-
-// callMethod calls a host that serves the partition id, and retries until one responds. The response is never nil, even
-// with an error.
+// callMethod calls a slot, and retries until a host responds. The response is never nil, even with an error.
 func callMethod[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
-	ctx context.Context, c *Client, m Method[Q, A], slot uint16, id queue.PartitionID, request PQ,
+	ctx context.Context, r reader, m Method[Q, A], slot uint16, request PQ,
 ) (*A, error) {
-	body, err := c.call(ctx, slot, id, m.Number, msgpack.Encode(request), m.timeout)
-	return decodeResponse[A, PA](c.rpc, m.Number, body, err)
+	body, err := r.call(ctx, slot, m.Number, msgpack.Encode(request), m.timeout)
+	return decodeResponse[A, PA](r.client.rpc, m.Number, body, err)
 }
 
 // callMethodAt makes a single call to the host at address. The response is never nil, even with an error.

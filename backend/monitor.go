@@ -2,7 +2,6 @@ package backend
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"chasqui/backend/queue"
@@ -51,10 +50,12 @@ type hostMonitor struct {
 	// when the monitoring ends. A suspected host gets no calls for leaderless queues, because each would end with an
 	// unknown outcome.
 	suspected bool
-	// These channels are closed to abort the calls for leaderless queues, or all other calls. Each is then replaced by a
-	// new channel.
-	abortLeaderless, abortOthers chan struct{}
+	abort     aborts
 }
+
+// aborts has the channels that are closed to abort the calls to a host: the commands for leaderless queues, or all
+// other calls. Each is then replaced by a new channel.
+type aborts struct{ leaderless, others chan struct{} }
 
 // silence is a period without traffic from a host: its length in checks, and when it ended.
 type silence struct {
@@ -62,20 +63,16 @@ type silence struct {
 	at     time.Time
 }
 
-// callMonitored makes one RPC, and aborts it if the host is silent for too long. leaderless is true if other hosts can
-// serve the request too.
+// callMonitored makes one RPC, and aborts it if the host is silent for too long.
 func (c *Client) callMonitored(
-	ctx context.Context, timeout time.Duration, address string, leaderless bool, method rpc.Method, body rpc.Part,
+	ctx context.Context, timeout time.Duration, address string, method rpc.Method, body rpc.Part,
 ) ([]byte, error) {
-	if leaderless && c.isSuspected(address) {
-		return nil, fmt.Errorf("%w: %s is unreachable", rpc.ErrNotSent, address)
-	}
 	expectsReply := method != MethodWait // MethodWait is a long poll, which does not count as a pending reply
-	monitor, abort := c.beginCall(address, expectsReply, leaderless)
+	monitor, abort := c.beginCall(address, expectsReply)
 	if expectsReply {
 		defer c.endCall(monitor)
 	}
-	return c.rpc.CallWhile(ctx, abort, timeout, address, method, body) // gives up when abort is closed
+	return c.rpc.CallWhile(ctx, abort.others, timeout, address, method, body) // gives up when the channel is closed
 }
 
 // isSuspected reports whether the failure detector currently considers a host to be down.
@@ -86,16 +83,14 @@ func (c *Client) isSuspected(address string) bool {
 	return monitor != nil && monitor.suspected
 }
 
-// beginCall returns the monitor of a host, and a channel that is closed when the call must be aborted. If expectsReply
-// is true, the caller must call endCall afterwards.
-func (c *Client) beginCall(
-	address string, expectsReply, leaderless bool,
-) (monitor *hostMonitor, abort <-chan struct{}) {
+// beginCall returns the monitor of a host, and the channels that abort the call. If expectsReply is true, the caller
+// must call endCall afterwards.
+func (c *Client) beginCall(address string, expectsReply bool) (monitor *hostMonitor, abort aborts) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	monitor = c.monitors[address]
 	if monitor == nil {
-		monitor = &hostMonitor{abortLeaderless: make(chan struct{}), abortOthers: make(chan struct{})}
+		monitor = &hostMonitor{abort: aborts{leaderless: make(chan struct{}), others: make(chan struct{})}}
 		c.monitors[address] = monitor
 	}
 	if expectsReply {
@@ -105,10 +100,7 @@ func (c *Client) beginCall(
 			c.host.Tasks.Go("watch "+address, func(ctx context.Context) { c.monitorHost(ctx, address, monitor) })
 		}
 	}
-	if leaderless {
-		return monitor, monitor.abortLeaderless
-	}
-	return monitor, monitor.abortOthers
+	return monitor, monitor.abort
 }
 
 // endCall records that a reply is no longer pending.
@@ -163,12 +155,12 @@ func (c *Client) checkSilence(monitor *hostMonitor, silentFor, silentBefore int)
 	toleratedChecks := silenceFactor * c.longestSilence.checks // a host that is only busy may be silent for this long
 	isSilent := silentFor >= max(abortLeaderlessAfter, toleratedChecks)
 	if isSilent {
-		close(monitor.abortLeaderless)
-		monitor.abortLeaderless = make(chan struct{})
+		close(monitor.abort.leaderless)
+		monitor.abort.leaderless = make(chan struct{})
 	}
 	if silentFor >= max(abortOthersAfter, toleratedChecks) {
-		close(monitor.abortOthers)
-		monitor.abortOthers = make(chan struct{})
+		close(monitor.abort.others)
+		monitor.abort.others = make(chan struct{})
 	}
 	// Monitoring continues after calls were aborted, to learn whether the host was only busy.
 	mayRecover := silentFor > 0 && silentFor < idleChecksMax

@@ -99,7 +99,7 @@ func TestNobodyWaitsForASilentHost(t *testing.T) {
 					if c.kind == queue.KindReceive {
 						command.Receive = &queue.Receive{Max: 1}
 					}
-					_, err := client.Do(ctx, Call{}, slot0, command)
+					_, err := client.Leaderless().Do(ctx, Call{}, slot0, command)
 					return time.Since(began), err
 				}
 				_, err := do()
@@ -141,7 +141,7 @@ func TestNoSendGoesToAHostThatIsKnownToBeSilent(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			partition := queue.PartitionID{Queue: 1, Partition: queue.Leaderless}
-			_, err := client.Do(ctx, Call{}, slot0, &queue.Command{Kind: queue.KindSend, Partition: partition})
+			_, err := client.Leaderless().Do(ctx, Call{}, slot0, &queue.Command{Kind: queue.KindSend, Partition: partition})
 			return err
 		}
 		require.ErrorIs(t, send(), ErrUnknownOutcome)
@@ -175,8 +175,8 @@ func TestABusyHostIsGivenUpOnce(t *testing.T) {
 		for _, want := range []error{ErrUnknownOutcome, nil, nil} {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			_, err := client.Do(ctx, Call{}, slot0, &queue.Command{Kind: queue.KindSend, Partition: queue.PartitionID{Queue: 1,
-				Partition: queue.Leaderless}})
+			partition := queue.PartitionID{Queue: 1, Partition: queue.Leaderless}
+			_, err := client.Leaderless().Do(ctx, Call{}, slot0, &queue.Command{Kind: queue.KindSend, Partition: partition})
 			require.ErrorIs(t, err, want)
 			time.Sleep(time.Second)
 		}
@@ -208,11 +208,11 @@ func TestLongPollsLeaveASilentHost(t *testing.T) {
 			synctest.Wait()
 			address := <-dead
 			dead <- address
-			_, err := client.callMonitored(ctx, patience, address, false, MethodExecute, rpc.Part{})
+			_, err := client.callMonitored(ctx, patience, address, MethodExecute, rpc.Part{})
 			assert.ErrorIs(t, err, rpc.ErrUnknown)
 		})
-		receivable, err := client.Wait(t.Context(), slot0, queue.PartitionID{Queue: 1, Partition: queue.Leaderless},
-			0, 1, patience)
+		partition := queue.PartitionID{Queue: 1, Partition: queue.Leaderless}
+		receivable, err := client.Leaderless().Wait(t.Context(), slot0, partition, 0, 1, patience)
 		require.NoError(t, err)
 		require.True(t, receivable)
 		require.Less(t, time.Since(began), time.Second)
@@ -260,7 +260,10 @@ func TestALongPollThatEndsKeepsItsHost(t *testing.T) {
 			})
 			connections := rpc.NewClient(host, rpc.DefaultConfig())
 			t.Cleanup(connections.Close)
-			client := NewClient(host, connections, hosts)
+			var client Partitions = NewClient(host, connections, hosts)
+			if !id.HasLeader() {
+				client = NewClient(host, connections, hosts).Leaderless()
+			}
 			_, err := client.Stats(t.Context(), slot0, id)
 			require.NoError(t, err)
 			hosts.looks.Store(0)

@@ -12,20 +12,36 @@ import (
 	"chasqui/backend/history"
 	"chasqui/backend/queue"
 	"chasqui/node/rpc"
+	"chasqui/node/rpc/leader"
 )
 
 // This file has the calls that read a partition without changing it: the wait of a long poll, the message counts, and
 // the history of one message. wire.go describes their formats.
 
+// reader has the reads that are the same for all queues, apart from the host that serves them.
+type reader struct {
+	client *Client
+	// finder returns what finds that host in a slot.
+	finder func(slot uint16) *leader.Group
+}
+
+// call sends a request to a slot, and retries until a host responds.
+func (r reader) call(ctx context.Context, slot uint16, method rpc.Method, body []byte,
+	timeout time.Duration) ([]byte, error) {
+	search := r.finder(slot).Search()
+	search.Waits = method == MethodWait // a long poll: a late response does not mean that the host is down
+	return r.client.callWithRetry(ctx, &search, slot, method, body, timeout)
+}
+
 // Wait implements a long poll on a partition. It returns true as soon as a receive is worth trying, and false when the
 // time is up. It receives no message itself. maxMessages is the number of messages that the receive will ask for.
 // version is the version of the queue's settings that the caller knows, and Wait also returns true if they change.
-func (c *Client) Wait(ctx context.Context, slot uint16, id queue.PartitionID, version uint64, maxMessages int,
+func (r reader) Wait(ctx context.Context, slot uint16, id queue.PartitionID, version uint64, maxMessages int,
 	wait time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	request := WaitRequest{Slot: slot, Partition: id, Version: version, Max: uint8(maxMessages)}
-	response, err := c.call(ctx, slot, id, MethodWait, request.encode(), wait+attemptTimeout)
+	response, err := r.call(ctx, slot, MethodWait, request.encode(), wait+attemptTimeout)
 	if ctx.Err() != nil {
 		return false, nil // the time is over; a wait changes nothing, so the outcome of the call does not matter
 	}
@@ -36,8 +52,8 @@ func (c *Client) Wait(ctx context.Context, slot uint16, id queue.PartitionID, ve
 }
 
 // Stats returns a partition's counts. All are zero if the partition has never been used.
-func (c *Client) Stats(ctx context.Context, slot uint16, id queue.PartitionID) (queue.Stats, error) {
-	response, err := c.call(ctx, slot, id, MethodStats, encodeStatsRequest(slot, id), attemptTimeout)
+func (r reader) Stats(ctx context.Context, slot uint16, id queue.PartitionID) (queue.Stats, error) {
+	response, err := r.call(ctx, slot, MethodStats, encodeStatsRequest(slot, id), attemptTimeout)
 	if err != nil {
 		return queue.Stats{}, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
@@ -23,27 +22,15 @@ type Records interface {
 	Renew(ctx context.Context, account, name string) (*catalog.Queue, error)
 }
 
-// Backend executes commands on single partitions. *backend.Client implements it.
+// Backend reaches the slots. *backend.Client implements it.
 type Backend interface {
-	// Do executes a command. It sets the command's session fields, and keeps no reference to the command after it
-	// has returned. After any error but backend.ErrUnavailable the command may have taken effect. The result belongs to
-	// the caller, with the bytes of its messages.
-	Do(ctx context.Context, call backend.Call, slot uint16, command *queue.Command) (*queue.Result, error)
-	// Wait is a long poll that takes no messages. It returns true as soon as a receive of up to limit messages may
-	// succeed. It also returns true if the queue's settings change from the given version. It returns false when the given
-	// duration has passed, or when ctx has ended.
-	Wait(ctx context.Context, slot uint16, partition queue.PartitionID, version uint64, limit int,
-		wait time.Duration) (bool, error)
-	// Stats counts a partition's messages.
-	Stats(ctx context.Context, slot uint16, partition queue.PartitionID) (queue.Stats, error)
+	// Partitions serves the queues that have a leader, and Leaderless returns the same for the others. A Client chooses
+	// between them by the record of a queue (backendOf).
+	backend.Partitions
+	Leaderless() backend.Partitions
+
 	// List returns statistics of a slot's partitions.
 	List(ctx context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error)
-	// Peek returns messages without receiving them. It skips the sequence numbers up to the argument "after".
-	Peek(ctx context.Context, slot uint16, partition queue.PartitionID, after uint64, limit int) ([]queue.Peeked, error)
-	// Groups returns the blocked or busy message groups of a partition, and the total time that consumers have spent on
-	// its messages.
-	Groups(ctx context.Context, slot uint16, partition queue.PartitionID,
-		limit int) (found []queue.GroupStats, spentMs int64, err error)
 	// Consumers returns what frontends have reported about the consumers of a queue. slot is the slot of the queue's first
 	// partition. With backend.AllQueues, the result covers all queues of the slot.
 	Consumers(ctx context.Context, slot uint16, queueID uint64) ([]backend.Consumer, error)
@@ -231,7 +218,7 @@ func (c *Client) attempt(
 	if c.caller.Payer != record.Account { // the owner is the default payer, and need not be named
 		command.Payer = c.caller.Payer
 	}
-	result, err := c.backend.Do(ctx, c.caller.Call, record.Slots[partition], &command)
+	result, err := c.backendOf(record).Do(ctx, c.caller.Call, record.Slots[partition], &command)
 	if err != nil {
 		return nil, fmt.Errorf("%v on partition %v: %w", command.Kind, command.Partition, err)
 	}
@@ -257,6 +244,14 @@ func useQueueVisibility(c *queue.Command, record *catalog.Queue) {
 		changed.VisibilityMs = visibilityMs
 		c.Receive = &changed
 	}
+}
+
+// backendOf returns what serves the partitions of a queue. The replication mode of a queue never changes.
+func (c *Client) backendOf(record *catalog.Queue) backend.Partitions {
+	if record.HasLeader() {
+		return c.backend
+	}
+	return c.backend.Leaderless()
 }
 
 // IDOf returns the id of a partition of a queue. A leaderless queue has a single partition. Its id has a reserved

@@ -58,7 +58,7 @@ func readAndFollow[T any](ctx context.Context, c *Client, record *catalog.Queue,
 		if err != nil || len(found) > 0 || !id.HasLeader() { // a leaderless queue never migrates
 			return found, err
 		}
-		stats, err := c.backend.Stats(ctx, record.Slots[partition], id)
+		stats, err := c.backendOf(record).Stats(ctx, record.Slots[partition], id)
 		if err != nil || !mayHaveMigrated(&stats, record) {
 			return nil, err
 		}

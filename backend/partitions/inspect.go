@@ -281,7 +281,7 @@ func (c *Client) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 func (c *Client) peek(ctx context.Context, record *catalog.Queue, partition int, after uint64,
 	limit int) ([]queue.Peeked, error) {
 	return readAndFollow(ctx, c, record, partition, func(slot uint16, id queue.PartitionID) ([]queue.Peeked, error) {
-		return c.backend.Peek(ctx, slot, id, after, limit)
+		return c.backendOf(record).Peek(ctx, slot, id, after, limit)
 	})
 }
 
@@ -316,7 +316,7 @@ func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 		var spent int64
 		part, err := readAndFollow(ctx, c, record, partition,
 			func(slot uint16, id queue.PartitionID) (part []queue.GroupStats, err error) {
-				part, spent, err = c.backend.Groups(ctx, slot, id, queue.GroupsMax)
+				part, spent, err = c.backendOf(record).Groups(ctx, slot, id, queue.GroupsMax)
 				return part, err
 			})
 		if err != nil {

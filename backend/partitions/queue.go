@@ -142,7 +142,7 @@ func (c *Client) Stats(ctx context.Context, record *catalog.Queue) (queue.Stats,
 	err := c.fanOut(allPartitions(record), func(partition int) error {
 		record := record // each partition follows migrations with its own copy
 		for {
-			stats, err := c.backend.Stats(ctx, record.Slots[partition], IDOf(record, partition))
+			stats, err := c.backendOf(record).Stats(ctx, record.Slots[partition], IDOf(record, partition))
 			if err != nil {
 				return fmt.Errorf("count the messages of partition %d: %w", partition, err)
 			}

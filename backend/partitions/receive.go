@@ -259,7 +259,7 @@ func (c *Client) waitForAny(
 	defer context.AfterFunc(c.waitCtx, cancel)()
 	err = c.fanOut(partitions, func(partition int) error {
 		id := IDOf(record, partition)
-		isReady, err := c.backend.Wait(ctx, record.Slots[partition], id, record.Version, maxMessages, timeLeft)
+		isReady, err := c.backendOf(record).Wait(ctx, record.Slots[partition], id, record.Version, maxMessages, timeLeft)
 		if isReady {
 			first.Do(func() { ready = partition })
 		}

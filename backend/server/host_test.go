@@ -163,13 +163,17 @@ func (w *world) do(command queue.Command, wait time.Duration) *queue.Result {
 func (w *world) try(command queue.Command, wait time.Duration) (*queue.Result, error) {
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
 	defer cancel()
+	var client backend.Partitions = w.client
+	if !command.Partition.HasLeader() {
+		client = w.client.Leaderless()
+	}
 	for until := time.Now().Add(wait); ; {
-		result, err := w.client.Do(ctx, backend.Call{}, slot0, &command)
+		result, err := client.Do(ctx, backend.Call{}, slot0, &command)
 		left := time.Until(until)
 		if err != nil || left <= 0 || result.Code != queue.OK || len(result.Messages) > 0 {
 			return result, err
 		}
-		found, err := w.client.Wait(ctx, slot0, command.Partition, command.SettingsVersion, command.Receive.Max, left)
+		found, err := client.Wait(ctx, slot0, command.Partition, command.SettingsVersion, command.Receive.Max, left)
 		if err != nil || !found {
 			return result, err
 		}

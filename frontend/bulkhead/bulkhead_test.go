@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
@@ -99,6 +100,8 @@ func (f *fakeSlots) Wait(context.Context, uint16, queue.PartitionID, uint64, int
 	return false, nil
 }
 
+func (f *fakeSlots) Leaderless() backend.Partitions { return f }
+
 func (f *fakeSlots) SlotLeader(uint16) (string, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,6 +112,27 @@ func (f *fakeSlots) set(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change()
+}
+
+func TestLeaderlessQueuesShareTheLimitsOfTheirSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := &fakeSlots{dead: map[uint16]bool{1: true}, calls: map[uint16]int{}}
+		s := NewSlots(nodetest.RealHost(t), fake, fake)
+		var wg sync.WaitGroup
+		for range 2 * slotPermitsMax {
+			for _, client := range []backend.Partitions{s, s.Leaderless()} {
+				wg.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					defer cancel()
+					_, err := client.Do(ctx, backend.Call{}, 1, &queue.Command{})
+					assert.Error(t, err)
+				})
+			}
+		}
+		synctest.Wait()
+		fake.set(func() { assert.LessOrEqual(t, fake.calls[1], slotPermitsMax) })
+		wg.Wait()
+	})
 }
 
 // TestADeadSlotDelaysOnlyItsOwnCalls has thousands of calls to a dead slot, and some to another.

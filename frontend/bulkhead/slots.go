@@ -97,21 +97,18 @@ type slotLimits struct {
 // error wraps backend.ErrUnavailable, and the command was not sent.
 func (s *Slots) Do(ctx context.Context, call backend.Call, number uint16,
 	command *queue.Command) (*queue.Result, error) {
-	admitted, err := s.acquire(ctx, number, command, call.LongPoll)
-	if err != nil {
-		return nil, err
-	}
-	defer admitted.release()
-	admitted.result, err = s.Backend.Do(admitted.ctx, call, number, command)
-	admitted.recordResult(err)
-	return admitted.result, err
+	return limited{s.Backend, s}.Do(ctx, call, number, command)
 }
 
 // Stats implements partitions.Backend. It can fail like Do.
 func (s *Slots) Stats(ctx context.Context, number uint16, partition queue.PartitionID) (queue.Stats, error) {
-	return readOnlyCall(ctx, s, number, func(ctx context.Context) (queue.Stats, error) {
-		return s.Backend.Stats(ctx, number, partition)
-	})
+	return limited{s.Backend, s}.Stats(ctx, number, partition)
+}
+
+// Peek implements partitions.Backend. It can fail like Do.
+func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
+	limit int) ([]queue.Peeked, error) {
+	return limited{s.Backend, s}.Peek(ctx, number, partition, after, limit)
 }
 
 // List implements partitions.Backend. It can fail like Do.
@@ -121,11 +118,40 @@ func (s *Slots) List(ctx context.Context, number uint16, query *queue.Query) (*b
 	})
 }
 
-// Peek implements partitions.Backend. It can fail like Do.
-func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
+// Leaderless implements partitions.Backend. All queues of a slot share its limits.
+func (s *Slots) Leaderless() backend.Partitions { return limited{s.Backend.Leaderless(), s} }
+
+// limited applies the limits of the slots to the calls of a backend.Partitions.
+type limited struct {
+	backend.Partitions
+	slots *Slots
+}
+
+// Do implements backend.Partitions.
+func (l limited) Do(ctx context.Context, call backend.Call, number uint16,
+	command *queue.Command) (*queue.Result, error) {
+	admitted, err := l.slots.acquire(ctx, number, command, call.LongPoll)
+	if err != nil {
+		return nil, err
+	}
+	defer admitted.release()
+	admitted.result, err = l.Partitions.Do(admitted.ctx, call, number, command)
+	admitted.recordResult(err)
+	return admitted.result, err
+}
+
+// Stats implements backend.Partitions.
+func (l limited) Stats(ctx context.Context, number uint16, partition queue.PartitionID) (queue.Stats, error) {
+	return readOnlyCall(ctx, l.slots, number, func(ctx context.Context) (queue.Stats, error) {
+		return l.Partitions.Stats(ctx, number, partition)
+	})
+}
+
+// Peek implements backend.Partitions.
+func (l limited) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
 	limit int) ([]queue.Peeked, error) {
-	return readOnlyCall(ctx, s, number, func(ctx context.Context) ([]queue.Peeked, error) {
-		return s.Backend.Peek(ctx, number, partition, after, limit)
+	return readOnlyCall(ctx, l.slots, number, func(ctx context.Context) ([]queue.Peeked, error) {
+		return l.Partitions.Peek(ctx, number, partition, after, limit)
 	})
 }
 

@@ -210,3 +210,6 @@ func (w *World) Kinds() []queue.Kind {
 	w.Commands = nil
 	return kinds
 }
+
+// Leaderless implements partitions.Backend. The world executes the commands of all queues in the same way.
+func (w *World) Leaderless() backend.Partitions { return w }
