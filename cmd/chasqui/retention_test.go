@@ -3,6 +3,8 @@
 package main
 
 import (
+	"encoding/json"
+	"net/http"
 	"testing"
 	"time"
 
@@ -155,5 +157,38 @@ func TestCompatDoesNotStartIfMessagesWouldMissAQueue(t *testing.T) {
 			require.Regexp(d, `conf, line 1: .*To = out is not supported`,
 				d.rejects(cli.ExitMisconfigured, compatMachine+" --queues e.conf"))
 		}
+	})
+}
+
+func TestCommandsAskBeforeTheyDeleteUndeliveredMessages(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.application("127.0.0.9:8080", nil, func(w http.ResponseWriter, r *http.Request) {
+			var confirmation struct{ Type, SubscribeURL string }
+			if json.NewDecoder(r.Body).Decode(&confirmation) == nil && confirmation.Type == "SubscriptionConfirmation" {
+				d.fetch(confirmation.SubscribeURL)
+				return
+			}
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})
+		const failing = "http://127.0.0.9:8080/"
+		d.startQuietDev("--push-allow 127.0.0.9/32")
+		for _, topic := range []string{"news", "new", "other"} {
+			d.run("topic create " + topic)
+			d.run("topic subscribe " + topic + " orders")
+		}
+		d.run("topic subscribe news " + failing)
+		d.run("topic subscribe other " + failing)
+		time.Sleep(drillStep)
+		for _, topic := range []string{"news", "new", "other"} {
+			d.run("topic publish " + topic + " one")
+		}
+		for _, command := range []string{"topic delete news", "topic unsubscribe news " + failing} {
+			require.Equal(d, "this would permanently delete about 1 undelivered message of topic news; add --yes to confirm",
+				d.rejects(cli.ExitMisused, command))
+		}
+		d.run("topic unsubscribe news orders")
+		d.run("topic delete new")
+		d.run("topic unsubscribe news --yes " + failing)
+		d.run("topic delete other --yes")
 	})
 }

@@ -80,6 +80,19 @@ func (g *Global) Ask(question string) (yes bool, err error) {
 	return answer == "y" || answer == "yes", nil
 }
 
+// ConfirmDeletion asks a person whether a command may delete messages. A script gets an error. output is the command's
+// format of output.
+func (g *Global) ConfirmDeletion(output, effect string) error {
+	if !g.CanAsk() || output == "json" { // a script may have a terminal too
+		return Misused("%s; add --yes to confirm", effect)
+	}
+	yes, err := g.Ask(effect + ". Delete them? [y/N] ")
+	if err == nil && !yes {
+		err = errors.New("nothing was deleted")
+	}
+	return err
+}
+
 func isTerminal(stream any) bool {
 	if queued, ok := stream.(interface{ Unwrap() io.Writer }); ok {
 		stream = queued.Unwrap()

@@ -347,7 +347,7 @@ func (c *purgeCommand) Run(g *cli.Global, q *Command) error {
 		effect := fmt.Sprintf("this would delete about %s visible, %s in flight and %s delayed messages of %s%s",
 			attributes["ApproximateNumberOfMessages"], attributes["ApproximateNumberOfMessagesNotVisible"],
 			attributes["ApproximateNumberOfMessagesDelayed"], line.Name, lasting)
-		if err := confirmDeletion(g, q.Output, effect); err != nil {
+		if err := g.ConfirmDeletion(q.Output, effect); err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,7 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 	}
 	effect, err := retentionEffect(ctx, g, connection, *url, withTaggedSettings(attributes, c.Tag, c.Untag))
 	if err == nil && effect != "" && !c.Yes {
-		err = confirmDeletion(g, q.Output, effect)
+		err = g.ConfirmDeletion(q.Output, effect)
 	}
 	if err != nil {
 		return err

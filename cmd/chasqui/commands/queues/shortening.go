@@ -29,18 +29,6 @@ var retentionSettings = []string{access.RetentionAttribute, retentionAttribute +
 
 var errProtected = errors.New("is protected against deletion, and a shorter retention deletes messages")
 
-// confirmDeletion asks a person whether a command may delete messages. A script gets an error.
-func confirmDeletion(g *cli.Global, output, effect string) error {
-	if !g.CanAsk() || output == "json" { // a script may have a terminal too
-		return cli.Misused("%s; add --yes to confirm", effect)
-	}
-	yes, err := g.Ask(effect + ". Delete them? [y/N] ")
-	if err == nil && !yes {
-		err = errors.New("nothing was deleted")
-	}
-	return err
-}
-
 // lossPolicy says what happens to a declared retention that may delete messages.
 type lossPolicy int
 
@@ -78,7 +66,7 @@ func guardRetention(ctx context.Context, g *cli.Global, s *access.Service, c *ac
 	if err != nil || len(effects) == 0 {
 		return err
 	}
-	return confirmDeletion(g, s.Output, strings.Join(effects, "\n"))
+	return g.ConfirmDeletion(s.Output, strings.Join(effects, "\n"))
 }
 
 // keepRetention leaves the retention out of the changes of a queue, and warns of that.

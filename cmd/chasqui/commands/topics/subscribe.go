@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/alecthomas/kong"
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
@@ -400,13 +401,16 @@ func examine(ctx context.Context, c *access.Connection, topic string, one *Subsc
 }
 
 type unsubscribeCommand struct {
-	Topic      string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
-	Subscriber string `arg:"" help:"Name or ARN of a queue, URL of an HTTP server, or ARN of a subscription." complete:"queue"`
+	Topic            string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
+	Subscriber       string `arg:"" help:"Name or ARN of a queue, URL of an HTTP server, or ARN of a subscription." complete:"queue"`
+	undeliveredFlags `embed:""`
 }
 
 // Help is shown by chasqui topic unsubscribe --help.
 func (*unsubscribeCommand) Help() string {
 	return `Messages that have not been delivered yet are deleted. A subscribed queue keeps its messages and its policy.
+
+` + undeliveredHelp + `
 
 Examples:
 
@@ -415,9 +419,11 @@ Examples:
 }
 
 // Run ends a subscription.
-func (c *unsubscribeCommand) Run(g *cli.Global, t *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *unsubscribeCommand) Run(g *cli.Global, selected *kong.Context, t *Command) error {
+	if err := t.Follow(g, selected, &c.ClusterFlags); err != nil {
+		return err
+	}
+	ctx := context.Background() // Ctrl-C ends the process here: nothing has been changed
 	connection := t.Connect(0)
 	topic, err := topicMeant(ctx, connection, c.Topic)
 	if err != nil {
@@ -427,6 +433,11 @@ func (c *unsubscribeCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
+	if err := c.confirm(ctx, g, selected, t, topic, access.QueueName(one.ARN)); err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
 	if _, err := connection.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN}); err != nil {
 		return connection.Explain("unsubscribe "+one.name(), err)
 	}

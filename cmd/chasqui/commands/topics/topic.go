@@ -263,12 +263,15 @@ func (d *Description) explainPending(record *catalog.Queue, problem string) {
 }
 
 type deleteCommand struct {
-	Name string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
+	Name             string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
+	undeliveredFlags `embed:""`
 }
 
 // Help is shown by chasqui topic delete --help.
 func (*deleteCommand) Help() string {
 	return `Undelivered messages are deleted too. Subscribed queues keep their messages.
+
+` + undeliveredHelp + `
 
 Example:
 
@@ -276,14 +279,21 @@ Example:
 }
 
 // Run deletes a topic.
-func (c *deleteCommand) Run(g *cli.Global, t *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, t *Command) error {
+	if err := t.Follow(g, selected, &c.ClusterFlags); err != nil {
+		return err
+	}
+	ctx := context.Background() // Ctrl-C ends the process here: nothing has been changed
 	connection := t.Connect(0)
 	arn, err := topicMeant(ctx, connection, c.Name)
 	if err != nil {
 		return err
 	}
+	if err := c.confirm(ctx, g, selected, t, arn, ""); err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
 	if _, err := connection.Topics.DeleteTopic(ctx, &sns.DeleteTopicInput{TopicArn: &arn}); err != nil {
 		return connection.Explain("delete topic "+c.Name, err)
 	}
