@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
@@ -168,7 +167,7 @@ func (c *setCommand) retag(ctx context.Context, connection *access.Connection, u
 	}
 	gone := slices.DeleteFunc(c.Untag, func(key string) bool { _, stays := c.Tag[key]; return stays })
 	err := tag()
-	full := err != nil && strings.Contains(err.Error(), "Too many tags") // SQS has no error code for it
+	full := access.HasCause(err, access.TooManyTags)
 	if len(gone) == 0 || err != nil && !full {
 		return err
 	}

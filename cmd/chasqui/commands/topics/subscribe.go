@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,7 +15,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
-	"github.com/aws/smithy-go"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -312,12 +310,8 @@ func subscribe(ctx context.Context, c *access.Connection, topic string, one *Sub
 	return *made.SubscriptionArn, nil
 }
 
-// differs reports whether a topic or subscription exists with other attributes. SNS says so only in the message of an
-// InvalidParameter error.
-func differs(err error) bool {
-	var api smithy.APIError
-	return errors.As(err, &api) && strings.Contains(api.ErrorMessage(), "already exists with different attributes")
-}
+// differs reports whether a topic or subscription exists with other attributes.
+func differs(err error) bool { return access.HasCause(err, access.DifferentAttributes) }
 
 // subscription returns a subscription by its ARN.
 func subscription(ctx context.Context, c *access.Connection, arn string) (*Subscription, error) {
