@@ -24,11 +24,9 @@ import (
 	"chasqui/sim/scenario"
 )
 
-// recordingsDir has a directory for each release, with an archive for each of the recordedCases. The keys in the
-// archives were generated for the recording, and protect nothing else.
+// recordingsDir has a directory for each release, with an archive for each of the recordedCases, and two with all
+// features (releasedfeatures_test.go). The keys in the archives were generated for them, and protect nothing else.
 const recordingsDir = "testdata/releases"
-
-const recordCommand = "go test ./cmd/chasqui -run TestRecordedDataOfReleasesOpens -record"
 
 var recordMissing = flag.Bool("record", false, "build and run the releases that lack recordings in "+recordingsDir)
 
@@ -69,28 +67,47 @@ var recordedCases = []recordedCase{
 }
 
 // TestRecordedDataOfReleasesOpens starts the current version on data that each release has written. With -short it
-// checks only the oldest and the latest release.
+// checks the messages and settings of only the oldest and the latest release. Of the others, it checks the replay.
 func TestRecordedDataOfReleasesOpens(t *testing.T) {
 	releases := scenario.Releases()
 	for i, release := range releases {
 		t.Run(release.Name(), func(t *testing.T) {
+			shortened := testing.Short() && i > 0 && i < len(releases)-1
 			workDir := t.TempDir()
 			program := filepath.Join(workDir, "chasqui")
 			build := sync.OnceValue(func() error { return bugs.BuildRelease("../..", workDir, program, release.Commit) })
+			directory, err := filepath.Abs(filepath.Join(recordingsDir, release.Name()))
+			require.NoError(t, err)
+			for _, name := range []string{featuresInJournal, featuresInSnapshots} {
+				t.Run(name, func(t *testing.T) {
+					archive := filepath.Join(directory, name+".tar.gz")
+					_, err := os.Stat(archive)
+					if os.IsNotExist(err) && *recordMissing {
+						require.NoError(t, build())
+						recordFeatures(t, release, program, directory)
+					}
+					require.FileExists(t, archive, "docs/releasing.md says how to record it")
+					runDrill(t, "", func(d *drill) {
+						client, log := replayFeatures(d, release, name, archive)
+						if !shortened && (name == featuresInJournal || !testing.Short()) {
+							checkFeatures(d, client, log)
+						}
+					})
+				})
+			}
 			for _, c := range recordedCases {
 				if release.Level < c.firstLevel {
 					continue
 				}
 				t.Run(c.name, func(t *testing.T) {
-					archive, err := filepath.Abs(filepath.Join(recordingsDir, release.Name(), c.name+".tar.gz"))
-					require.NoError(t, err)
-					_, err = os.Stat(archive)
+					archive := filepath.Join(directory, c.name+".tar.gz")
+					_, err := os.Stat(archive)
 					if os.IsNotExist(err) && *recordMissing {
 						require.NoError(t, build())
 						c.record(t, release, program, archive)
 					}
-					require.FileExists(t, archive, "record it with: %s", recordCommand)
-					if testing.Short() && i > 0 && i < len(releases)-1 {
+					require.FileExists(t, archive, "docs/releasing.md says how to record it")
+					if shortened {
 						t.Skip("-short opens only the data of the oldest and the latest release")
 					}
 					runDrill(t, "", func(d *drill) { c.check(d, release, archive) })

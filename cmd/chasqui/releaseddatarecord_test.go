@@ -43,9 +43,15 @@ type dataRecording struct {
 	Time     time.Time       `json:"time"`
 	Messages stored.Messages `json:"messages"`
 	Topic    *recordedTopic  `json:"topic,omitempty"`
+	// Features replaces Messages and Topic in the recordings of releasedfeatures_test.go.
+	Features *recordedFeatures `json:"features,omitempty"`
 	// Sizes has the original size of each file that ends with zeros. The archive omits these zeros, because journal
 	// segments are preallocated and almost empty.
 	Sizes map[string]int64 `json:"sizes"`
+	// Base names another archive in the same directory. Shared has the files that this archive omits because Base has
+	// their content: the name in Base, by the name here.
+	Base   string            `json:"base,omitempty"`
+	Shared map[string]string `json:"shared,omitempty"`
 }
 
 // recordedTopic is a topic with one subscribed queue, in which one published message waits.
@@ -169,6 +175,7 @@ func packRecording(t *testing.T, recorded dataRecording, root string, paths []st
 		switch {
 		case name == "data/logs":
 			return fs.SkipDir
+		case recorded.Shared[name] != "": // unpackRecording takes it from Base
 		case info.IsDir():
 			add(name, tar.TypeDir, info.Mode(), nil)
 		case info.Mode().IsRegular():
@@ -191,6 +198,35 @@ func packRecording(t *testing.T, recorded dataRecording, root string, paths []st
 	require.NoError(t, archive.Close())
 	require.NoError(t, compressor.Close())
 	return packed.Bytes()
+}
+
+// sharedFiles returns the files below root that have the content of a file below base, for dataRecording.Shared.
+func sharedFiles(t *testing.T, root, base string) map[string]string {
+	nameInBase := map[string]string{}
+	eachDataFile(t, base, func(name, content string) { nameInBase[content] = name })
+	shared := map[string]string{}
+	eachDataFile(t, root, func(name, content string) {
+		if nameInBase[content] != "" {
+			shared[name] = nameInBase[content]
+			delete(nameInBase, content) // unpackRecording moves the file
+		}
+	})
+	return shared
+}
+
+// eachDataFile visits the files in the data directory below root, except for those that have only zeros.
+func eachDataFile(t *testing.T, root string, visit func(name, content string)) {
+	files := os.DirFS(root)
+	require.NoError(t, fs.WalkDir(files, "data", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		content, err := fs.ReadFile(files, name)
+		if len(bytes.Trim(content, "\x00")) > 0 {
+			visit(name, string(content))
+		}
+		return err
+	}))
 }
 
 // unpackRecording writes the files of an archive below root, as the release left them, and returns the manifest.
@@ -222,6 +258,13 @@ func unpackRecording(t *testing.T, path, root string) dataRecording {
 	require.NoError(t, json.Unmarshal(manifest, &recorded))
 	for name, size := range recorded.Sizes {
 		require.NoError(t, os.Truncate(filepath.Join(root, name), size))
+	}
+	if recorded.Base != "" {
+		base := t.TempDir()
+		unpackRecording(t, filepath.Join(filepath.Dir(path), recorded.Base), base)
+		for name, nameInBase := range recorded.Shared {
+			require.NoError(t, os.Rename(filepath.Join(base, nameInBase), filepath.Join(root, name)))
+		}
 	}
 	return recorded
 }
