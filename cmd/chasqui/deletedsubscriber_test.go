@@ -3,7 +3,6 @@
 package main
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -55,18 +54,17 @@ func TestANewQueueDoesNotGetWhatWasKeptForADeletedOne(t *testing.T) {
 
 func TestADeletedQueueWithoutSpaceStopsNoPublisher(t *testing.T) {
 	runDrill(t, "topic-lost", func(d *drill) {
-		const free, bodyBytes = 64 << 20, 200 << 10
-		d.free.Store(free)
+		const plenty, low = 1 << 40, 64 << 20
+		d.free.Store(plenty)
 		d.dev("")
 		d.run("topic create t")
 		d.run("queue create gone")
 		d.run("topic subscribe t gone --raw")
 		d.run("queue delete gone")
 		d.run("topic publish t kept")
-		for range free / bodyBytes {
-			d.run("topic publish t " + strings.Repeat("x", bodyBytes))
-			time.Sleep(100 * time.Millisecond)
-		}
+		d.free.Store(low)
+		time.Sleep(time.Minute)
+		d.run("topic publish t lost")
 		d.appears()
 		d.says("reached the limit of what it keeps")
 		d.ended = true // a loss is shown for a day
@@ -76,6 +74,8 @@ func TestADeletedQueueWithoutSpaceStopsNoPublisher(t *testing.T) {
 		d.run("topic publish t later")
 		require.Contains(d, d.run("msg receive live --delete"), "later")
 		d.run("queue restore gone")
-		require.Contains(d, d.run("msg receive gone --wait 5s"), "kept")
+		received := d.run("msg receive gone -n 10 --delete")
+		require.Contains(d, received, "kept")
+		require.NotContains(d, received, "lost")
 	})
 }
