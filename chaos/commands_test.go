@@ -20,24 +20,17 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/node/level"
 	"chasqui/sim/bugs"
-	"chasqui/sim/scenario"
 )
 
-// TestEveryCommandWorksAtEveryStepOfAnUpgrade upgrades from each release to this version, and from this version to the
-// next. A line of testdata/commands.txt that works before the upgrade must work at each step, and all must at the end.
+// TestEveryCommandWorksAtEveryStepOfAnUpgrade upgrades from the last release to this version, and from this version to
+// the next. A line of testdata/commands.txt that works before the upgrade must work at each step, and all must at the
+// end.
 func TestEveryCommandWorksAtEveryStepOfAnUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range scenario.Releases() {
-		if release.Level < level.Supported().Oldest {
-			continue
-		}
-		t.Run(release.Name(), func(t *testing.T) {
-			t.Parallel()
-			earlier := filepath.Join(t.TempDir(), "earlier")
-			require.NoError(t, bugs.BuildRelease("..", t.TempDir(), earlier, release.Commit))
-			upgradeWithCommands(t, earlier, binary, level.Newest)
-		})
-	}
+	t.Run("last", func(t *testing.T) {
+		t.Parallel()
+		upgradeWithCommands(t, buildLastRelease(t), binary, level.Newest)
+	})
 	t.Run("next", func(t *testing.T) {
 		t.Parallel()
 		next := filepath.Join(t.TempDir(), "next")

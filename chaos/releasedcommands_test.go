@@ -12,24 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
-	"chasqui/node/level/feature"
-	"chasqui/sim/bugs"
-	"chasqui/sim/scenario"
 )
 
 // Many fields of answers are written only if something is wrong, so a healthy cluster would prove little.
 func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 	t.Parallel()
-	var programs []string
-	knowsTopicUnheard := map[string]bool{}
-	for _, release := range scenario.Releases() {
-		if release.Level >= feature.HealthNotices { // earlier releases cannot say that they are too old
-			program := filepath.Join(t.TempDir(), release.Name())
-			require.NoError(t, bugs.BuildRelease("..", t.TempDir(), program, release.Commit))
-			programs = append(programs, program)
-			knowsTopicUnheard[program] = release.Level >= feature.Balances
-		}
-	}
+	released := buildLastRelease(t)
 	address, err := procs.FreeAddress()
 	require.NoError(t, err)
 	folder := t.TempDir()
@@ -62,20 +50,11 @@ func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 		assert.NoError(t, json.Unmarshal([]byte(run(binary, "queue show full -o json")), &shown))
 		return refusal != nil && shown.Balance.Refused > 0
 	})
-	for _, program := range programs {
-		status := run(program, "status")
-		assert.Contains(t, status, "full is paused")
-		if knowsTopicUnheard[program] {
-			assert.Contains(t, status, "NOTICE topic-unheard")
-		} else {
-			assert.Regexp(t, "too old to explain .*topic-unheard", status)
-		}
-		for _, line := range []string{"top", "queue ls --counts", "queue show full", "dlq ls", "msg peek dead",
-			"topic show heard", "usage", "audit"} {
-			assert.NotRegexp(t, "too old|msgpack", run(program, line), line)
-		}
-		if output, err := try(program, "account ls"); err != nil { // without the caps, account set would remove them
-			assert.Contains(t, output, "too old")
-		}
+	status := run(released, "status")
+	assert.Contains(t, status, "full is paused")
+	assert.Contains(t, status, "NOTICE topic-unheard")
+	for _, line := range []string{"top", "queue ls --counts", "queue show full", "dlq ls", "msg peek dead",
+		"topic show heard", "usage", "audit", "account ls"} {
+		assert.NotRegexp(t, "too old|msgpack", run(released, line), line)
 	}
 }

@@ -2,13 +2,16 @@ package chaos
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/chaos/stored"
 	"chasqui/node/level"
 	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
@@ -60,37 +63,81 @@ func TestAnUpgradeHostByHost(t *testing.T) {
 	eventually(t, "the next version is let in again", healthy)
 }
 
-// TestReleasesAreUpgradedHostByHost does the same from each release that can work in one cluster with this version.
-// TestWhatReleasesStoredOpens has the upgrade with all hosts stopped.
-func TestReleasesAreUpgradedHostByHost(t *testing.T) {
-	t.Parallel()
-	for _, release := range scenario.Releases() {
-		if release.Level < level.Supported().Oldest {
-			continue
-		}
-		t.Run(release.Name(), func(t *testing.T) {
-			t.Parallel()
-			running := filepath.Join(t.TempDir(), "chasqui")
-			require.NoError(t, bugs.BuildRelease("..", t.TempDir(), running, release.Commit))
-			c := startClusterOf(t, running, "--raise-after=5s")
-			eventually(t, "the cluster is whole", func() bool { return isHealthy(t, c) })
-			clients := startTraffic(t, c, 1)
-			clients.wait(t, 20)
+// buildRelease builds the binary of a release, and returns its path.
+func buildRelease(t *testing.T, release scenario.Release) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "chasqui")
+	require.NoError(t, bugs.BuildRelease("..", t.TempDir(), program, release.Commit))
+	return program
+}
 
-			replaceProgram(t, running, binary)
-			file, err := c.File()
-			require.NoError(t, err)
-			for _, p := range file.Processes {
-				restartHost(t, c, p.ID)
-			}
-			eventually(t, "the level rises", func() bool {
-				status, err := c.Status(t.Context())
-				return err == nil && status.Level == level.Newest
-			})
-			clients.wait(t, 20)
-			clients.finish(t)
-		})
+// buildLastRelease builds the only release that can work in one cluster with this version.
+func buildLastRelease(t *testing.T) string {
+	t.Helper()
+	last, _ := scenario.ReleaseOf(scenario.VersionPrevious)
+	return buildRelease(t, last)
+}
+
+// TestTheLastReleaseIsUpgradedHostByHost does the same from the last release.
+func TestTheLastReleaseIsUpgradedHostByHost(t *testing.T) {
+	t.Parallel()
+	running := buildLastRelease(t)
+	c := startClusterOf(t, running, "--raise-after=5s")
+	eventually(t, "the cluster is whole", func() bool { return isHealthy(t, c) })
+	clients := startTraffic(t, c, 1)
+	clients.wait(t, 20)
+
+	replaceProgram(t, running, binary)
+	file, err := c.File()
+	require.NoError(t, err)
+	for _, p := range file.Processes {
+		restartHost(t, c, p.ID)
 	}
+	eventually(t, "the level rises", func() bool {
+		status, err := c.Status(t.Context())
+		return err == nil && status.Level == level.Newest
+	})
+	clients.wait(t, 20)
+	clients.finish(t)
+}
+
+// TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts stops a cluster of the release before the last. One metadata
+// host stays down, and one backend host keeps its binary.
+func TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts(t *testing.T) {
+	t.Parallel()
+	releases := scenario.Releases()
+	earlier := buildRelease(t, releases[len(releases)-2])
+	c := startClusterOf(t, earlier, "--no-restart")
+	untilHealthy(t, c)
+	client := newClient(c.Endpoint)
+	messages := stored.Store(t, client)
+	file, err := c.File()
+	require.NoError(t, err)
+	var all []string
+	for _, p := range file.Processes {
+		all = append(all, p.ID)
+	}
+	killAndWait(t, c, all...)
+
+	const down, forgotten = "metadata-3", "backend-3"
+	for _, id := range all {
+		if id != down && id != forgotten {
+			runByHand(t, c, id)
+		}
+	}
+	eventually(t, "the cluster serves", func() bool {
+		_, err := client.ListQueues(t.Context(), &sqs.ListQueuesInput{})
+		return err == nil
+	})
+	messages.Check(t, client)
+	status, err := c.Status(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, level.Supported().Oldest, status.Level)
+
+	old := start(t, exec.Command(earlier, file.Args(*file.Find(forgotten), c.Dir)...))
+	eventually(t, "the earlier binary says why it cannot join", func() bool {
+		return strings.Contains(old.Output(), "Use the version of chasqui that the hosts run")
+	})
 }
 
 // replaceProgram puts a program in the place of a file. Processes under way keep the file that they have.

@@ -160,7 +160,7 @@ func (c *Cache) Level() int {
 }
 
 // ConfirmLevel fetches the level from the leader of the metadata hosts. After its first success it does nothing. Error:
-// ErrUnavailable.
+// ErrUnavailable, also while the level is below the range of this binary.
 //
 // Before that success, Level may return a value that is far too low. The cached topology can come from a metadata host
 // that has just started, and such a host knows only level 1, or the level of its snapshot.

@@ -10,6 +10,7 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level"
 	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -136,12 +137,15 @@ func TestOnlyTheLeaderConfirmsTheLevel(t *testing.T) {
 		s.set(func() { s.topology = &Topology{Level: 1} }) // from a host that has just started
 		require.NoError(t, c.Refresh(t.Context()))
 		require.ErrorIs(t, c.ConfirmLevel(t.Context()), ErrUnavailable)
-		s.set(func() { s.current = &Topology{Level: 9} })
+		oldest := level.Supported().Oldest
+		s.set(func() { s.current = &Topology{Level: oldest - 1} })
+		require.ErrorContains(t, c.ConfirmLevel(t.Context()), "complete the previous upgrade")
+		s.set(func() { s.current = &Topology{Level: oldest} })
 		require.NoError(t, c.ConfirmLevel(t.Context()))
 		s.set(func() { s.current = nil })
 		require.NoError(t, c.Refresh(t.Context()))
 		require.NoError(t, c.ConfirmLevel(t.Context()), "requests go on without a leader")
-		require.Equal(t, 9, c.Level())
+		require.Equal(t, oldest, c.Level())
 	})
 }
 

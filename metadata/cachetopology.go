@@ -8,6 +8,7 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level"
 	"chasqui/node/replicas"
 )
 
@@ -28,7 +29,7 @@ type slotCache struct {
 	cells       []CellView        // all cells, if the installation has several
 	inFlight    [2]*topologyFetch // indexed by freshness; nil if no such fetch is in flight
 
-	levelConfirmed atomic.Bool // true once a topology from the leader has been merged
+	levelConfirmed atomic.Bool // true once the leader has reported a level at which this binary can serve
 }
 
 // cachedSlot has the members and the leader of one slot. version and term never decrease.
@@ -112,10 +113,21 @@ func (c *Cache) runRefresh(ctx context.Context, f *topologyFetch) {
 	if err == nil {
 		c.slots.merge(topology, nil)
 		if f.from == fromLeader {
-			c.slots.levelConfirmed.Store(true)
+			f.err = c.confirmLevel(topology.Level)
 		}
 	}
 	c.slots.finish(f)
+}
+
+// confirmLevel accepts the level that the leader has reported, unless this binary cannot serve at it. Only a leader of
+// the last release reports such a level, while its own upgrade is incomplete.
+func (c *Cache) confirmLevel(reported int) error {
+	if oldest := level.Supported().Oldest; reported < oldest {
+		return fmt.Errorf("%w: the cluster has level %d, and this version needs level %d: complete the previous upgrade",
+			ErrUnavailable, reported, oldest)
+	}
+	c.slots.levelConfirmed.Store(true)
+	return nil
 }
 
 // cellReportStaleAfter is the age at which the report of a cell is stale. The cell's managers then have newer data.

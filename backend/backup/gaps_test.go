@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"path"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"chasqui/backend/segmentstore"
 	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -133,21 +131,6 @@ func TestReadersOfALogKeepTheirPlacesAroundALostSegment(t *testing.T) {
 		restored, lost := c.moveWithGap("log")
 		require.Equal(t, 5, len(restored.drain("ahead")))
 		require.Equal(t, len(sent)-lost, len(restored.drain("behind")))
-	})
-}
-
-func TestDuringAnUpgradeALostSegmentIsNamedAsTheCause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, 1, replicated, atLevel(feature.BackupGaps-1)).withRoot()
-		c.create("q")
-		c.send("q", padded(80, 10)...)
-		c.destroy("q", 3)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		in := c.installation()
-		in.Say = func(string) { cancel() } // before it starts over
-		_, err := in.Take(ctx, NewFolder(memdisk.New(), "monday"))
-		require.ErrorContains(t, err, "damaged or missing on all reachable hosts")
 	})
 }
 

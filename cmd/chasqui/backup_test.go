@@ -229,27 +229,6 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	s.stop()
 }
 
-func TestARestoreFindsSettingsOfALaterLevel(t *testing.T) {
-	first, folder := devOf(t, "--slots=1"), t.TempDir()
-	s := start(t, first.Listen, first.RunUntil)
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+first.Listen)
-	t.Setenv("CHASQUI_DATA", first.Data)
-	mustRun(t, `queue create q -a Policy={"Statement":[{"Effect":"Deny","Action":"sqs:PurgeQueue","Resource":"*",`+
-		`"Principal":{"AWS":"arn:aws:iam::000000000000:role/service-role/w"}}]}`, "topic create files",
-		`topic subscribe files q --filter {"key":["a"]}`, "backup "+folder+"/path",
-		`topic subscribe files q --filter {"key":[{"wildcard":"*.csv"}]}`, "backup "+folder+"/wildcard")
-	keyring, err := os.ReadFile(filepath.Join(first.Data, keyringFile))
-	require.NoError(t, err)
-	s.stop()
-
-	second := devOf(t, "--slots=1", "--hold-level", "--found-level=9")
-	require.NoError(t, os.WriteFile(filepath.Join(second.Data, keyringFile), keyring, 0o600))
-	defer start(t, second.Listen, second.RunUntil).stop()
-	t.Setenv("CHASQUI_DATA", second.Data)
-	require.Contains(t, runCommand(t, "restore --early "+folder+"/wildcard"), "a filter of topic 000000000000/files")
-	require.Contains(t, mustRun(t, "restore --early "+folder+"/path"), "000000000000/q names a principal with a path")
-}
-
 func TestThePlaceOfABackupMayBeALink(t *testing.T) {
 	dev := devOf(t, "--slots=1")
 	defer start(t, dev.Listen, dev.RunUntil).stop()

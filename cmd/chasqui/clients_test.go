@@ -3,12 +3,9 @@
 package main
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 func TestAnImplicitDeadLetterQueueCanBeDeclaredWithEitherRetention(t *testing.T) {
@@ -58,16 +55,6 @@ func TestSizesOfQueuesMayHaveUnits(t *testing.T) {
 		require.Regexp(d, "MaximumMessageSize +256000", d.run("queue show a"))
 		require.Regexp(d, "ChasquiRetentionBytes +1099511627776", d.run("queue show b"))
 		require.Regexp(d, "MaximumMessageSize +262144", d.run("queue show c"))
-	})
-}
-
-func TestATrustPolicyWaitsUntilAllFrontendsKnowItsKey(t *testing.T) {
-	runDrill(t, "", func(d *drill) {
-		d.found(3, fmt.Sprint("--hold-level --found-level ", feature.AuthorizedRoles-1))
-		d.write("trust.json", `{"Statement":{"Effect":"Allow","Action":"sts:AssumeRoleWithWebIdentity",`+
-			`"Principal":{"Federated":"arn:aws:iam::`+account+`:oidc-provider/id.example"},"Condition":{`+
-			`"StringEquals":{"id.example:sub":"job"},"Bool":{"sts:RoleAuthorizedByIdp":"true"}}}}`)
-		require.Contains(d, d.said("role create r --trust-policy trust.json"), "level 12")
 	})
 }
 

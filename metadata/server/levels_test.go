@@ -81,28 +81,6 @@ func TestTheLevelRisesWhenEveryHostHasSupportedItForTenMinutes(t *testing.T) {
 	})
 }
 
-// TestAnOutgrownLevelRisesAtOnce has the data of a version whose program cannot come back.
-func TestAnOutgrownLevelRisesAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, func(cfg *Config) {
-			cfg.Slots, cfg.ExpectBackends, cfg.HoldLevel = 1, 1, true
-			cfg.Replication.Supports = level.Range{Oldest: 3, Newest: 4}
-		})
-		c.setLevel(1)
-		leader := c.servers[0]
-		beat := func(backend int) string {
-			for range 5 {
-				c.beatWith(backend, 4)
-				time.Sleep(metadata.HeartbeatInterval)
-			}
-			return leader.levelNote(c.host.Clock.Now())
-		}
-		require.Equal(t, "level 4 is blocked: an earlier version runs on backend-0", beat(1))
-		require.Equal(t, "all hosts support level 4", beat(4), "no earlier version can come back")
-		require.EqualValues(t, 4, leader.machine.targetLevel.Load())
-	})
-}
-
 // TestTheLevelRisesToTheNewestThatAllHostsSupport has a version between that runs on one host at first.
 func TestTheLevelRisesToTheNewestThatAllHostsSupport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -35,7 +35,7 @@ func (s *Server) manage(ctx context.Context) {
 			s.host.Fail(err)
 			return
 		}
-		s.raiseLevel(ctx, s.host.Clock.Now())
+		s.raiseLevel(s.host.Clock.Now())
 		if s.replica.IsLeader() {
 			leader.hosts.register(ctx) // records new backend hosts and processes
 			s.assignSlots(ctx)

@@ -11,7 +11,6 @@ import (
 	"chasqui/metadata/placement"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
@@ -139,8 +138,8 @@ func rootRaftConfig(host node.Host, groups *replication.Groups, machine *machine
 // initialLevel returns the protocol level with which a new catalog is bootstrapped.
 func initialLevel(cfg *Config) int {
 	switch {
-	case cfg.managesFurtherCell(): // a new cell starts at the first level with cells, and then follows the installation
-		return feature.Cells
+	case cfg.managesFurtherCell(): // a new cell starts at the oldest level, and then follows the installation
+		return cfg.Replication.Supports.Oldest
 	case cfg.FoundLevel != 0: // the configuration names a level
 		return cfg.FoundLevel
 	case cfg.HoldLevel: // the operator wants to keep the previous release usable

@@ -442,18 +442,21 @@ func dropExpired(batch []Operation, now time.Time) []Operation {
 	})
 }
 
-// nextTimestamp returns the replicated time (clock.go) for the next entry. Before a group's first operation, it also
-// sets the group's initial level (protocol version). ok is false if that fails, or if this host knows the clocks of too
-// few members, as is the case just after its own wall clock was stepped. If the time jumps ahead, the entry must begin
-// with the operation onJump (clock_jump.go).
+// nextTimestamp returns the replicated time (clock.go) for the next entry. It first makes sure that the group has a
+// level (protocol version) that this binary supports. ok is false if that fails, or if this host knows the clocks of
+// too few members, as is the case just after its own wall clock was stepped. If the time jumps ahead, the entry must
+// begin with the operation onJump (clock_jump.go).
 func (r *Replica) nextTimestamp() (timestamp int64, onJump []byte, ok bool) {
 	now := r.groups.clocks.now()
 	// A replica that does not know the group's time has applied no operation, so the group may be new.
-	if !r.clock.initialized() {
-		if r.setInitialLevel() != nil {
+	mayBeNew := !r.clock.initialized()
+	if mayBeNew || r.levelIsObsolete() {
+		if r.ensureLevel() != nil {
 			return 0, nil, false
 		}
-		now = r.groups.clocks.now() // setInitialLevel has waited for Raft
+		now = r.groups.clocks.now() // ensureLevel has waited for Raft
+	}
+	if mayBeNew {
 		r.clock.initFrom(r.groups.allReplicas(), now)
 	}
 	onJump, err := r.prepareTimeJump(now)

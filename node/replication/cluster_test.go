@@ -57,6 +57,7 @@ type logMachine struct {
 	operations []string
 	lastNow    int64
 	level      int
+	levels     []int // the level at which each operation was applied since the start
 	unrestored error // of every Restore; it leaves nothing of the state
 	restored   int   // times
 	// restores takes this long for each MiB.
@@ -80,6 +81,7 @@ func (m *logMachine) Apply(now int64, operations [][]byte) []any {
 			panic("index out of range")
 		}
 		m.operations = append(m.operations, string(o))
+		m.levels = append(m.levels, m.level)
 		results[i] = len(m.operations)
 	}
 	return results

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -62,7 +61,7 @@ func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
 		"the leader's disk, in a pipeline": {true, true}, "the followers' disks, in a pipeline": {false, true},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
-			c, holdLeader := layFarCluster(t, feature.PipelinedAppends), test.holdLeader
+			c, holdLeader := layFarCluster(t), test.holdLeader
 			c.far = test.far
 			for _, h := range c.hosts {
 				h.disk = newHeldDisk()

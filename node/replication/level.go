@@ -18,6 +18,11 @@ import (
 // the same log position. It does so only when all hosts support the new level. A host that is downgraded at that very
 // moment terminates when it applies the entry.
 //
+// A level below the range of this binary is obsolete. The leader raises it before it proposes anything else, so old
+// rules apply only to old entries. That needs no survey of the hosts, because only binaries that support the oldest
+// level of the range can connect (package rpc). It also happens while disks are full, because consumers must be able to
+// drain them.
+//
 // A host also records the highest level of its groups in its data directory, so that an older binary refuses to start
 // there.
 
@@ -68,10 +73,22 @@ func (g *Groups) persistLevel(level int) error {
 	return nil
 }
 
-// raiseLevel raises the group's level to Config.Level, if this replica is the leader. It does nothing while disks are
-// full, because a data directory that never had a level needs space to record one.
+// levelIsObsolete reports whether the group's level, as applied on this replica, is below the range of this binary.
+func (r *Replica) levelIsObsolete() bool { return r.fsm.groupLevel() < r.cfg.Supports.Oldest }
+
+// raiseLevel raises the group's level to Config.Level, if this replica is the leader. While disks are full it raises
+// only an obsolete level.
 func (r *Replica) raiseLevel(ctx context.Context) {
-	if r.cfg.Level == nil || !r.IsLeader() || r.CheckDiskSpace() != nil {
+	if !r.IsLeader() {
+		return
+	}
+	hasOperations := r.clock.initialized()
+	if r.levelIsObsolete() && hasOperations { // an idle group would otherwise keep its level
+		if err := r.ensureLevel(); err != nil && ctx.Err() == nil {
+			r.groups.host.Log.Warn("the obsolete level was not raised; retrying", "group", r.cfg.Name, "error", err)
+		}
+	}
+	if r.cfg.Level == nil || r.CheckDiskSpace() != nil {
 		return
 	}
 	from := r.fsm.groupLevel()
@@ -92,24 +109,28 @@ func (r *Replica) awaitApplied() error {
 	return r.currentRaft().raft.Barrier(enqueueTimeout).Error()
 }
 
-// setInitialLevel gives a new group its initial level. The leader must call it before it proposes the group's first
-// operations.
-func (r *Replica) setInitialLevel() error {
+// ensureLevel gives a new group its initial level, and raises an obsolete level. In these two cases, the leader must
+// call it before it proposes an operation.
+func (r *Replica) ensureLevel() error {
 	if err := r.awaitApplied(); err != nil {
 		return err
 	}
-	if r.clock.initialized() {
-		return nil // an applied entry has set the replicated time, so the group is not new
-	}
 
-	to := r.cfg.Supports.Oldest
-	if r.cfg.InitialLevel != nil {
+	from, to := r.fsm.groupLevel(), r.cfg.Supports.Oldest
+	isNew := !r.clock.initialized() // each applied operation sets the replicated time
+	if isNew && r.cfg.InitialLevel != nil {
 		to = min(max(to, r.cfg.InitialLevel()), r.cfg.Supports.Newest)
 	}
-	if r.fsm.groupLevel() >= to {
+	if from >= to {
 		return nil
 	}
-	r.groups.host.Log.Info("raises the level", "group", r.cfg.Name, "from", 0, "to", to)
+	if isNew {
+		from = 0
+	} else {
+		r.groups.host.Log.Warn("the level is obsolete, so it rises even if it is held, and the earlier release can no "+
+			"longer open this data", "group", r.cfg.Name)
+	}
+	r.groups.host.Log.Info("raises the level", "group", r.cfg.Name, "from", from, "to", to)
 	_, err := r.applyEntry(raft.Log{Data: levelEntry(to)})
 	return err
 }

@@ -47,10 +47,10 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 }
 
 // pipelineRoundTrip returns the round trip from this leader to a quorum if appends should be pipelined. It returns 0 if
-// the quorum is near, or if a follower may still run a binary that does not expect pipelined appends.
+// the quorum is near.
 func (t *transport) pipelineRoundTrip() time.Duration {
 	roundTrip := time.Duration(t.majorityRoundTrip.Load())
-	if roundTrip < wanRoundTrip || !t.mayPipeline() {
+	if roundTrip < wanRoundTrip {
 		return 0
 	}
 	return roundTrip

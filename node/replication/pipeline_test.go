@@ -12,18 +12,14 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // farTrip is the round trip of a far cluster.
 const farTrip = 10 * time.Millisecond
 
-// layFarCluster is layTestCluster with three hosts that are far from each other, at a level.
-func layFarCluster(t *testing.T, level int) *testCluster {
-	cfg := testConfig()
-	cfg.InitialLevel = func() int { return level }
-	c := layTestCluster(t, 3, cfg)
+// layFarCluster is layTestCluster with three hosts that are far from each other.
+func layFarCluster(t *testing.T) *testCluster {
+	c := layTestCluster(t, 3, testConfig())
 	c.far = true
 	return c
 }
@@ -60,19 +56,17 @@ func (h *testHost) stream(t *testing.T, first, count int) (operations []string, 
 }
 
 func TestEntriesOverlapOnAFarNetwork(t *testing.T) {
-	for level, overlap := range map[int]bool{feature.PipelinedAppends: true, feature.PipelinedAppends - 1: false} {
-		runVirtual(t, strconv.Itoa(level), func(t *testing.T) {
-			c := layFarCluster(t, level)
-			operations, median := c.startAll(t).stream(t, 0, 300)
-			require.Equal(t, overlap, median <= farTrip*12/10, "the median is %v", median)
-			c.requireEqualStates(t, operations)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t)
+		operations, median := c.startAll(t).stream(t, 0, 300)
+		require.LessOrEqual(t, median, farTrip*12/10)
+		c.requireEqualStates(t, operations)
+	})
 }
 
 func TestEntriesOverlapWhileAFollowerIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		c.hosts = c.hosts[:2]
 		_, median := c.startAll(t).stream(t, 0, 300)
 		require.LessOrEqual(t, median, farTrip*12/10)
@@ -88,7 +82,7 @@ func TestEntriesDoNotOverlapOnBusyHosts(t *testing.T) {
 
 func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		c.far = false
 		require.Zero(t, c.startAll(t).replica.currentRaft().transport.pipelineRoundTrip())
 	})
@@ -97,7 +91,7 @@ func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
 // Both followers refuse an append while more are on their way, and reject those. raft's own pipeline stops there.
 func TestReplicationGoesOnAfterAPipelineFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		var appends atomic.Int64
 		c.cfg.CheckBackpressure = func() error {
 			if appends.Add(1)%50 < 2 {
@@ -114,7 +108,7 @@ func TestReplicationGoesOnAfterAPipelineFails(t *testing.T) {
 // The only follower takes an append so late that it rejects the next one. No further entry makes raft send again.
 func TestAnAppendThatCameTooEarlyIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		var late atomic.Bool
 		c.hosts, c.cfg.CommitTimeout = c.hosts[:2], time.Second
 		c.cfg.CheckBackpressure = func() error {
@@ -135,7 +129,7 @@ func TestAnAppendThatCameTooEarlyIsSentAgain(t *testing.T) {
 // The follower misses more appends than a pipeline holds. Then no new entry comes that would make raft send.
 func TestAFollowerCatchesUpAfterAFullPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		for _, h := range c.hosts {
 			h.disk = newHeldDisk()
 		}
@@ -154,7 +148,7 @@ func TestAFollowerCatchesUpAfterAFullPipeline(t *testing.T) {
 
 func TestAPipelineWithoutAConsumerDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layFarCluster(t, feature.PipelinedAppends)
+		c := layFarCluster(t)
 		leader := c.startAll(t)
 		p, err := leader.replica.currentRaft().transport.AppendEntriesPipeline(raft.ServerID(leader.id), "")
 		require.NoError(t, err)

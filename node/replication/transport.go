@@ -38,8 +38,6 @@ type transport struct {
 	// is nil, the replica may always campaign.
 	mayCampaign func() bool
 
-	// mayPipeline returns false while a follower may still run a binary that does not expect pipelined appends.
-	mayPipeline func() bool
 	// majorityRoundTrip is the estimated network round trip from this leader to a quorum, as a time.Duration.
 	majorityRoundTrip atomic.Int64
 

@@ -235,8 +235,10 @@ func readHello(r io.Reader) (theirs level.Range, err error) {
 		err = fmt.Errorf("%w: theirs supports levels %d to %d, ours %d to %d", errVersion, theirs.Oldest,
 			theirs.Newest, ours.Oldest, ours.Newest)
 		if theirs.Newest > ours.Newest {
-			err = fmt.Errorf("%w (%w). %s", ErrTooOld, err, upgradeAdvice)
+			return theirs, fmt.Errorf("%w (%w). %s", ErrTooOld, err, upgradeAdvice)
 		}
+		err = fmt.Errorf("%w. Only the last release can run beside this version: stop all hosts, and upgrade them "+
+			"together", err)
 		return theirs, err
 	}
 	return theirs, nil

@@ -43,6 +43,11 @@ func TestReleasesHaveTheirLevels(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLastReleaseRunsBesideThisVersion(t *testing.T) {
+	last, _ := ReleaseOf(VersionPrevious)
+	require.Equal(t, last.Level, level.Supported().Oldest, "follow the last steps of docs/releasing.md")
+}
+
 func TestTheManualSaysHowToUpgradeFromEachRelease(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/upgrading.md")
 	require.NoError(t, err)

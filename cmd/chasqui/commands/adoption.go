@@ -4,14 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata/catalog"
-	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // Adoption has the backup and the restore by which "chasqui serve --adopt-dev" brings the data of dev over. No client
@@ -29,9 +26,6 @@ type Adoption struct {
 // BackUp makes the backup of the running system in a data directory.
 func (a *Adoption) BackUp(ctx context.Context, data string) error {
 	return a.with(ctx, data, forOneBackup, func(in *backup.Installation, store backup.Store) error {
-		if err := awaitCompleteBackups(ctx, in); err != nil {
-			return err
-		}
 		known, err := in.Catalog.Backups(ctx)
 		if err != nil {
 			return err
@@ -43,24 +37,6 @@ func (a *Adoption) BackUp(ctx context.Context, data string) error {
 		}
 		return made.Lacks
 	})
-}
-
-// levelWaitMax bounds the rise of the level in a system that does not delay it.
-const levelWaitMax = time.Minute
-
-// awaitCompleteBackups waits for the level from which backups contain accounts and access keys.
-func awaitCompleteBackups(ctx context.Context, in *backup.Installation) error {
-	ctx, cancel := context.WithTimeout(ctx, levelWaitMax)
-	defer cancel()
-	for {
-		status, err := in.Catalog.Status(ctx)
-		if err != nil || status.Level >= feature.CatalogBackups {
-			return err
-		}
-		if err := node.Wait(ctx, in.Host.Clock, access.LookEvery); err != nil {
-			return fmt.Errorf("the level stays at %d (%s): %w", status.Level, status.LevelNote, err)
-		}
-	}
 }
 
 // Restore restores the backup into the running system in a data directory, and says how much that was.

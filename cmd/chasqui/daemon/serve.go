@@ -120,7 +120,7 @@ func (c *ServeCommand) Validate() error {
 func (c *ServeCommand) settings() lifecycle.Settings {
 	return lifecycle.Settings{
 		Data: c.Data, Self: c.Self, Cluster: c.Cluster, Cell: c.Cell, Zone: c.Zone, Hosts: c.Hosts, Alone: c.Alone,
-		Tiebreaker: c.Tiebreaker, Rejoin: c.Rejoin, Shards: c.Shards, FoundLevel: c.FoundLevel, Join: c.Join,
+		Tiebreaker: c.Tiebreaker, Rejoin: c.Rejoin, Shards: c.Shards, Join: c.Join,
 		AdoptDev: c.AdoptDev,
 	}
 }

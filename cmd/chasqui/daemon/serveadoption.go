@@ -17,8 +17,6 @@ import (
 	"chasqui/cmd/chasqui/launcher"
 	"chasqui/cmd/chasqui/lifecycle"
 	"chasqui/node"
-	"chasqui/node/identity"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 )
 
@@ -135,18 +133,10 @@ func (a *adoption) backUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	catalogDisk, err := cli.ReadFolder(a.global, filepath.Join(a.Data, localcluster.Metadata+"-1"))
-	if err != nil {
-		return err
-	}
-	level, err := identity.ReadLevel(catalogDisk)
-	if err != nil {
-		return err
-	}
 	flags := &DevCommand{Data: a.Data, Listen: privateAddress, Slots: previous.Slots, apiFlags: a.privateAPI()}
 	flags.catalogFlags = catalogFlags{
 		Cooldown: a.Cooldown, RestoreWindow: a.RestoreWindow, ReplaceAfter: a.ReplaceAfter, Shards: previous.Shards,
-		HoldLevel: level >= feature.CatalogBackups, // so that the release which has written the data can still read it
+		HoldLevel: true, // so that the last release can still read its data
 	}
 	system := &devForBackup{
 		devSystem: &devSystem{flags: flags, global: a.quiet, failed: make(chan error, 1)},

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -12,8 +11,6 @@ import (
 	"chasqui/frontend"
 	"chasqui/metadata"
 	"chasqui/node"
-	"chasqui/node/level"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/secure"
 )
@@ -196,9 +193,6 @@ func (m *allRoles) startMetadata(ctx context.Context) error {
 	}
 	if m.founding != nil && !m.founding.Done() {
 		metadata.invited = ctx
-	}
-	if plan.BeganAlone() && m.HoldLevel { // no release of an earlier level can run alone
-		metadata.FoundLevel = cmp.Or(m.FoundLevel, max(level.Newest-1, feature.Newcomers))
 	}
 	if err := metadata.start(m.global, m.process.as(metadataHost)); err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/secure"
 )
 
@@ -19,7 +18,7 @@ type Settings struct {
 	Hosts                           []string
 	Alone, Tiebreaker, Rejoin       bool
 	AdoptDev                        bool
-	Shards, FoundLevel              int
+	Shards                          int
 	// Join is the text of a token, or "".
 	Join string
 
@@ -93,8 +92,6 @@ func (s *Settings) validateAlone() error {
 	case s.Join != "":
 		return errors.New("--alone cannot be used with --join: a single machine needs no token, " +
 			"and a machine that joins a cluster needs --hosts instead of --alone")
-	case s.FoundLevel != 0 && s.FoundLevel < feature.Newcomers:
-		return fmt.Errorf("--found-level %d: --alone needs level %d", s.FoundLevel, feature.Newcomers)
 	}
 	return s.validateFirstMachine()
 }
