@@ -31,7 +31,7 @@ const releasedFile = "testdata/released.txt"
 var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a release")
 
 // corrected has what is not as it was released, on purpose: what the test below calls missing, and the reason. Tell
-// users in docs/upgrading.md, under "What to do first" or "What else changes".
+// users in docs/changelog.md.
 var corrected = map[string]string{}
 
 // needs ends the names of lines that say what must be given. It may become less, and not more.
