@@ -13,7 +13,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // This file evaluates IAM policies for a request: it collects the policies of the user and the queue and the values of
@@ -160,7 +159,7 @@ func (s *Server) reportDefectOf(record *catalog.Queue, p *policy.Policy) {
 // example because of an unknown condition key. owner is the ARN of the user, queue or topic that has the policies.
 func (s *Server) reportDefects(owner string, policies ...*policy.Policy) {
 	for _, p := range policies {
-		if p.Defect() == nil || s.records.Level() < feature.PolicyNotices {
+		if p.Defect() == nil {
 			continue
 		}
 		code := health.PolicyOutdated

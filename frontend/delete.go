@@ -13,7 +13,6 @@ import (
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file has DeleteMessage, ChangeMessageVisibility and their batch forms. All four name messages by receipt
@@ -277,7 +276,7 @@ func (s *Server) applyHandles(ctx context.Context, state *requestState, record *
 		changes[i] = partitions.VisibilityChange{
 			Handle:       entry.handle,
 			VisibilityMs: entry.visibilityMs,
-			Failed:       entry.explicitFailure && s.records.Level() >= feature.ExplicitFailures, // only if all hosts support it
+			Failed:       entry.explicitFailure,
 		}
 	}
 	return s.partitionsFor(state, record).ChangeVisibility(ctx, record, changes)

@@ -10,7 +10,6 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file provides queue attributes about two things:
@@ -43,7 +42,7 @@ func (s *Server) fetchBalanceAndCaps(ctx context.Context, v *queueView, names []
 	if err != nil {
 		return err
 	}
-	if !wantsBalance || s.records.Level() < feature.Balances { // older hosts in the cluster keep no balance
+	if !wantsBalance {
 		return nil
 	}
 
@@ -86,7 +85,7 @@ func (s *Server) countRejectedSends(c *caller, action *protocol.Action, apiErr *
 	if action.Name == "SendMessage" {
 		messages = 1
 	}
-	if messages == 0 || s.records.Level() < feature.Balances {
+	if messages == 0 {
 		return
 	}
 

@@ -3,7 +3,6 @@ package frontend
 import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
-	"chasqui/node/level/feature"
 )
 
 // This file counts requests for the usage reports of accounts ("chasqui usage"). The backend's slots, which store the
@@ -22,11 +21,11 @@ var countedBySlots = map[string]bool{
 
 // bill counts a successful request, unless the slots count it. Requests of operators are free.
 func (s *Server) bill(c *caller, action string, response protocol.Response) {
-	if c.isOperator() || s.records.Level() < feature.Billing { // billing starts once all hosts support it
+	if c.isOperator() {
 		return
 	}
 
-	count := queue.RequestCount{Payer: s.payerOf(&c.requestState), Action: action, Requests: 1}
+	count := queue.RequestCount{Payer: payerOf(&c.requestState), Action: action, Requests: 1}
 	received, isReceive := response.(*protocol.ReceiveMessageResponse)
 	switch {
 	case c.serviceOp != nil: // a request to a service's API, such as SNS: the service says what it costs
@@ -53,9 +52,9 @@ func (s *Server) bill(c *caller, action string, response protocol.Response) {
 }
 
 // payerOf returns the account that pays for a request. If the caller has assumed an IAM role, the result names the role
-// too, provided that the cluster's level (its protocol version) supports that.
-func (s *Server) payerOf(state *requestState) string {
-	if state.role == "" || s.records.Level() < feature.RolePayers {
+// too.
+func payerOf(state *requestState) string {
+	if state.role == "" {
 		return state.account
 	}
 	return queue.RolePayer(state.account, state.role)

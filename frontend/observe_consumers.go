@@ -12,7 +12,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/consumers"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file tells the owner of a queue which applications use it. The frontend counts the messages of each client,
@@ -28,7 +27,7 @@ func (s *Server) consumerStats(c *caller, record *catalog.Queue) *consumers.Cons
 
 // countSent counts messages that a caller has sent to a queue.
 func (s *Server) countSent(c *caller, record *catalog.Queue, messages int) {
-	if messages == 0 || s.records.Level() < feature.SenderReports { // only if all hosts support such reports
+	if messages == 0 {
 		return
 	}
 	if sender := s.clientStatsOf(c, record, asSender); sender != nil {
@@ -106,12 +105,8 @@ type consumerView struct {
 	Seconds *float64 `json:"seconds_per_message,omitempty"`
 }
 
-// describeConsumers returns a queue's consumersView in JSON. It returns "" while the cluster's level (its protocol
-// version) is too low for these reports.
+// describeConsumers returns a queue's consumersView in JSON.
 func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, stats *queue.Stats) (string, error) {
-	if s.records.Level() < feature.ConsumerReports {
-		return "", nil
-	}
 	reports, err := s.partitions.Consumers(ctx, record)
 	if err != nil {
 		return "", err

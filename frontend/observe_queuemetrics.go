@@ -6,13 +6,11 @@ import (
 	"errors"
 	"net/http"
 
-	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queuemetrics"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file serves Prometheus metrics to the owners of queues. Each account sees the series of its own queues only. The
@@ -72,14 +70,10 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 	if err != nil {
 		return nil, err // a partial page would look as if the other queues had been deleted
 	}
-	// activity has the recent work of each queue's consumers, by queue ID. It stays empty until the cluster's feature
-	// level shows that all hosts can report that activity.
-	activity := map[uint64]backend.QueueWork{}
-	if s.records.Level() >= feature.ConsumerReports {
-		activity, err = s.partitions.Work(ctx, s.records.Slots())
-		if err != nil {
-			return nil, err
-		}
+	// activity has the recent work of each queue's consumers, by queue ID.
+	activity, err := s.partitions.Work(ctx, s.records.Slots())
+	if err != nil {
+		return nil, err
 	}
 
 	rows := make([]queuemetrics.Row, 0, len(found))

@@ -15,7 +15,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -143,7 +142,7 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	m *partitions.Peeked, options removalOptions) error {
 	deadLetter := options.deadLetter
 	removal := catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}
-	logIsOnlyRecord := options.skipAuditTrail || !s.auditTrailRecordsRemovals(actor)
+	logIsOnlyRecord := options.skipAuditTrail || !auditTrailRecordsRemovals(actor)
 	if logIsOnlyRecord { // then the attempt must be logged before it begins
 		if err := s.auditAttempt(ctx, s.eventOfRemoval(actor, record, removal)); err != nil {
 			return err
@@ -153,9 +152,9 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 		return err
 	}
 
-	// The Remove command is for a message that has been received. It needs a queue with a Raft leader, and a cluster level
-	// (protocol version) that has the command. Other messages are deleted by a receipt handle.
-	useRemoveCommand := m.Receive > 0 && record.HasLeader() && s.records.Level() >= feature.Removals
+	// The Remove command is for a message that has been received. It needs a queue with a Raft leader. Other messages
+	// are deleted by a receipt handle.
+	useRemoveCommand := m.Receive > 0 && record.HasLeader()
 	var code queue.Code
 	var err error
 	switch {
@@ -167,8 +166,7 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 		}
 		code, err = client.Remove(ctx, record, m.Partition, queue.Remove{Seq: m.Seq, DeadLetter: deadLetter})
 	case deadLetter:
-		return peek.Refusal(fmt.Sprintf("this requires a queue with a leader, and a cluster at level %d. "+
-			"Lower the queue's maxReceiveCount instead", feature.Removals))
+		return peek.Refusal("this requires a queue with a leader. Lower the queue's maxReceiveCount instead")
 	default:
 		handle := partitions.Handle{Partition: m.Partition, Handle: m.ToDelete}
 		if m.State == queue.StateInFlight {
@@ -253,17 +251,16 @@ func (s *Server) eventOfRemoval(actor *catalog.Actor, record *catalog.Queue, rem
 }
 
 // auditTrailRecordsRemovals reports whether an actor's removals go to the audit trail. Removals by a user with an
-// access key do not, because a consumer could then push all other events out of the trail. While the cluster's level is
-// below feature.Removals, the trail takes no removals at all.
-func (s *Server) auditTrailRecordsRemovals(actor *catalog.Actor) bool {
-	return actor.KeyID == "" && s.records.Level() >= feature.Removals
+// access key do not, because a consumer could then push all other events out of the trail.
+func auditTrailRecordsRemovals(actor *catalog.Actor) bool {
+	return actor.KeyID == ""
 }
 
 // auditRemovalAttempt logs a removal before it begins, if the audit log is going to be its only record. After an error
 // the removal must not begin.
 func (s *Server) auditRemovalAttempt(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
 	removal catalog.Removal) error {
-	if s.auditTrailRecordsRemovals(actor) {
+	if auditTrailRecordsRemovals(actor) {
 		return nil
 	}
 	return s.auditAttempt(ctx, s.eventOfRemoval(actor, record, removal))
@@ -281,7 +278,7 @@ func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record 
 		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}
 	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
-	if failure == nil && !skipAuditTrail && s.auditTrailRecordsRemovals(actor) {
+	if failure == nil && !skipAuditTrail && auditTrailRecordsRemovals(actor) {
 		if err := s.catalog.NoteRemoval(metadata.WithActor(ctx, actor), record, removal); err != nil {
 			s.host.Log.Warn("the removal of a message is in this server log, but may be missing from the audit trail",
 				"error", err)

@@ -12,29 +12,23 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 )
 
 func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
-	for _, c := range []struct {
-		name, action, event, refusal string
-		level                        int64
-	}{
+	for _, c := range []struct{ name, action, event string }{
 		{name: "q", action: "DeleteMessage", event: "RemoveMessage"},
 		{name: "q.fifo", action: "DeleteMessage", event: "RemoveMessage"},
-		{name: "q.fifo", action: "DeleteMessage", level: feature.Removals - 1},
 		{name: "q", action: deadLetterAction, event: deadLetterAction},
 		{name: "q.fifo", action: deadLetterAction, event: deadLetterAction},
-		{name: "q", action: deadLetterAction, level: feature.Removals - 1, refusal: "level 10"},
 	} {
 		t.Run(c.name+" "+c.action, func(t *testing.T) {
 			w := newWorld(t)
-			w.Agreed.Store(c.level)
 			s := w.frontend(t)
 			var kind []string
 			if strings.HasSuffix(c.name, ".fifo") {
@@ -59,10 +53,6 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 					&Visitor{Operator: "alice@host", Account: testAccount}, c.action, body)
 			}
 			status, answer := visit()
-			if c.refusal != "" {
-				require.Contains(t, string(answer), c.refusal)
-				return
-			}
 			require.Equal(t, http.StatusOK, status, "%s", answer)
 			require.NoError(t, w.Move())
 			left, err := s.ServePeek(t.Context(), rpc.Peer{}, look)
@@ -73,11 +63,10 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 			_, answer = visit()
 			require.Contains(t, string(answer), "no longer at this position")
 
-			if events, _ := w.Catalog.Events(testAccount, 0, 10); c.event != "" {
-				last := events[len(events)-1]
-				require.Equal(t, []string{c.event, "alice@host", found[0].ID},
-					[]string{last.Name, last.Actor.Operator, last.Changed["messageId"]})
-			}
+			events, _ := w.Catalog.Events(testAccount, 0, 10)
+			last := events[len(events)-1]
+			require.Equal(t, []string{c.event, "alice@host", found[0].ID},
+				[]string{last.Name, last.Actor.Operator, last.Changed["messageId"]})
 		})
 	}
 }
@@ -90,10 +79,13 @@ func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
 	s.OK("SendMessage", document{"QueueUrl": s.Create("q"), "MessageBody": "bad"})
 	found, err := s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 1})
 	require.NoError(t, err)
+	record, err := w.GetQueue(t.Context(), testAccount, "q")
+	require.NoError(t, err)
+	m, err := s.findMessage(t.Context(), record, found[0].ID)
+	require.NoError(t, err)
+	err = s.remove(t.Context(), s.partitions, &catalog.Actor{KeyID: "AKIAANN"}, record, m, removalOptions{})
+	require.ErrorIs(t, err, apierror.ErrNoAudit, "the trail takes no removals with access keys")
 	removal := &peek.Removal{Account: testAccount, Queue: "q", ID: found[0].ID}
-	w.Agreed.Store(feature.Removals - 1)
-	require.ErrorContains(t, s.ServeRemoval(t.Context(), rpc.Peer{ID: "ann"}, removal), "audit record")
-	w.Agreed.Store(feature.Removals)
 	require.NoError(t, s.ServeRemoval(t.Context(), rpc.Peer{ID: "ann"}, removal), "the message was still there")
 }
 

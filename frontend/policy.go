@@ -9,7 +9,6 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file validates the access policy that a client sets on a queue or a topic, and converts between its stored form
@@ -70,7 +69,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 
 	// First treat all statements as new. A rejection is not final yet, because the invalid statements may be stored
 	// already.
-	rejection := s.checkNewStatements(parsed, uniqueIDs)
+	rejection := checkNewStatements(parsed, uniqueIDs)
 	// An acceptable policy may have a part without effect. The API cannot return a warning, so log it.
 	if warning := parsed.Warning(); rejection == nil && warning != nil {
 		s.host.Log.Warn("part of a policy has no effect", "account", account, "queue", name, "error", warning)
@@ -79,7 +78,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 	// In the common case, the policy is valid, and no principal has an ARN with a path, such as role/service-role/w. The
 	// result then does not depend on the stored policy.
 	if rejection == nil && !parsed.HasPaths() {
-		return s.withUniqueIDs(&catalog.Queue{Account: account, Name: name}, text, uniqueIDs)
+		return withUniqueIDs(&catalog.Queue{Account: account, Name: name}, text, uniqueIDs)
 	}
 
 	// Otherwise the stored policy is needed, for one of two reasons. If there was a rejection, it shows which statements
@@ -93,7 +92,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 	}
 	stored := record.Attributes.Policy
 	newStatements := parsed.Without(catalog.PolicyWithUserNames(stored))
-	if err := s.checkNewStatements(newStatements, uniqueIDs); err != nil {
+	if err := checkNewStatements(newStatements, uniqueIDs); err != nil {
 		return "", err
 	}
 	if rejection != nil {
@@ -102,7 +101,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 	}
 	s.reportDefectOf(record, s.policies.get(record))
 	addDeletedUsers(uniqueIDs, loadPolicy(account, name, stored))
-	return s.withUniqueIDs(record, text, uniqueIDs)
+	return withUniqueIDs(record, text, uniqueIDs)
 }
 
 // lookUpPrincipals returns the unique IDs of the principals that a policy names. Those that do not exist get no entry.
@@ -133,7 +132,7 @@ func addDeletedUsers(uniqueIDs map[catalog.IdentityID]string, stored *policy.Pol
 
 // checkNewStatements returns an error if the statements in added may not be stored. uniqueIDs has an entry for each
 // principal that exists.
-func (s *Server) checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.IdentityID]string) error {
+func checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.IdentityID]string) error {
 	if err := added.Refusal(); err != nil {
 		return invalidPolicy(err)
 	}
@@ -143,20 +142,12 @@ func (s *Server) checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.
 			return apierror.InvalidAttribute("Policy", "There is no "+p.ARN()+".")
 		}
 	}
-	// A principal with a path, such as role/service-role/w, needs a cluster level (protocol version) that supports it.
-	if added.HasPaths() && s.records.Level() < feature.PrincipalPaths {
-		return &metadata.LevelError{Level: feature.PrincipalPaths}
-	}
 	return nil
 }
 
 // withUniqueIDs returns the stored form of a new policy: it appends "#ID" to each user and role that has an ID in
 // uniqueIDs. record still has the previous policy.
-func (s *Server) withUniqueIDs(record *catalog.Queue, text string,
-	uniqueIDs map[catalog.IdentityID]string) (string, error) {
-	if s.records.Level() < feature.PolicyUserIDs { // some hosts do not understand the IDs yet
-		return text, nil
-	}
+func withUniqueIDs(record *catalog.Queue, text string, uniqueIDs map[catalog.IdentityID]string) (string, error) {
 	withIDs := catalog.ReplaceUsers(text, func(user catalog.IdentityID, arn, _ string) string {
 		if uniqueIDs[user] == "" {
 			return arn

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/frontendtest"
-	"chasqui/node/level/feature"
 )
 
 func TestAStoredPolicyCanBeDeclaredAgain(t *testing.T) {
@@ -25,10 +24,7 @@ func TestAStoredPolicyCanBeDeclaredAgain(t *testing.T) {
 		root.MayNot("SetQueueAttributes", frontendtest.PolicyOfQ(old))
 		w.frontend(t).OK("SetQueueAttributes", frontendtest.PolicyOfQ(old)) // as an earlier version took it
 
-		w.Agreed.Store(feature.PolicyNotices - 1)
 		root.May("CreateQueue", document{"QueueName": "q", "Attributes": frontendtest.PolicyOfQ(old)["Attributes"]})
-		require.Empty(t, w.Host.Problems.Problems())
-		w.Agreed.Store(feature.PolicyNotices)
 		root.May("SetQueueAttributes", frontendtest.PolicyOfQ(ofTopic, `{`+elements+`, "Principal":"*", "Effect":"Allow"}`))
 		root.May("SetQueueAttributes", frontendtest.PolicyOfQ(old))
 		problems := w.Host.Problems.Problems()

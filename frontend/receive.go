@@ -17,7 +17,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // This file has ReceiveMessage. It validates the request against the queue's record (its entry in the catalog), takes
@@ -62,9 +61,8 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 	if err != nil {
 		return nil, err
 	}
-	// Only background workers set NoRedrive. It keeps the receive from moving messages to the dead-letter queue, if the
-	// cluster's level (the protocol version of all its hosts) supports that.
-	receive.NoRedrive = req.NoRedrive && s.records.Level() >= feature.ExplicitFailures
+	// Only background workers set NoRedrive. It keeps the receive from moving messages to the dead-letter queue.
+	receive.NoRedrive = req.NoRedrive
 	state.longPoll = wait > 0
 	if state.longPoll {
 		// park counts the request as a long poll, and no longer as a request in flight. It returns false if there are

@@ -17,8 +17,7 @@ import (
 // the same queue with the SQS default of 4 days. Normally a different value is a conflict. In this case CreateQueue
 // succeeds, and the queue keeps its 14 days, because CreateQueue must never make dead letters expire.
 //
-// A tag marks a queue whose retention is implicit. It is a tag and not an attribute, because a new attribute would need
-// a new protocol version in the cluster, and older versions of the backup command could not save it.
+// A tag marks a queue whose retention is implicit.
 
 const (
 	implicitRetentionTag = "chasqui:ImplicitRetention"
@@ -71,7 +70,7 @@ func (s *Server) createOrMatch(ctx context.Context, request *metadata.CreateRequ
 }
 
 // hasImplicitRetention reports whether a queue has the tag and still has 14 days. The tag alone is not enough, because
-// an older frontend does not remove it when a client sets the retention.
+// an earlier release may have kept it when a client set the retention.
 func (s *Server) hasImplicitRetention(record *catalog.Queue) bool {
 	isLongest := int64(record.Attributes.MessageRetentionPeriod)*1000 == queue.RetentionMsMax
 	return isLongest && (record.Tags[implicitRetentionTag] != "" || s.config.LongRetention)

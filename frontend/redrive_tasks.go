@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file has the three SQS actions for message move tasks. Such a task (a redrive) moves the messages of a
@@ -76,9 +75,8 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 	// messages back, or only those of some origins, such as the subscriptions of one topic.
 	movesBack := req.DestinationARN == ""
 	filtersByOrigin := route.Returns.Prefix != ""
-	clusterRecordsOrigins := s.records.Level() >= feature.DeadLetterOrigins
 	var returns *queue.ReturnPolicy
-	if clusterRecordsOrigins && (movesBack || filtersByOrigin) {
+	if movesBack || filtersByOrigin {
 		returns = &route.Returns
 	}
 

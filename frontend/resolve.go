@@ -50,7 +50,7 @@ func (s *Server) partitionsFor(state *requestState, record *catalog.Queue) *part
 		Authorize: state.reauthorize,
 	}
 	if state.needsAuthorization() { // a request that needs no authorization is billed to the queue's owner
-		caller.Payer = s.payerOf(state)
+		caller.Payer = payerOf(state)
 	}
 	if state.mayOverdraw { // a service's send that may exceed the queue's limits
 		caller.Admission = backend.Overdraw

@@ -14,7 +14,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // This file has SendMessage and SendMessageBatch. They validate messages against the queue's record (its entry in the
@@ -257,7 +256,7 @@ func (s *Server) encodeMessage(state *requestState, record *catalog.Queue, encry
 	send.Attributes = content.Attributes
 	send.SystemAttributes = content.SystemAttributes
 	send.DedupID = content.DeduplicationID
-	if m.DedupScope != "" && s.records.Level() >= feature.TopicDedup { // only if all hosts support scopes
+	if m.DedupScope != "" {
 		send.DedupID += dedupScopeSeparator + m.DedupScope
 	}
 	return send

@@ -22,7 +22,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // This file has the Server, its dependencies and its life cycle. A queue's record is its entry in the catalog (the
@@ -162,8 +161,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 
 	scopedHost := host
 	scopedHost.Tasks = s.tasks // so that Close stops the reporting tasks
-	canReportConsumers := func() bool { return s.records.Level() >= feature.ConsumerReports }
-	s.consumers = consumers.New(scopedHost, backend, canReportConsumers)
+	s.consumers = consumers.New(scopedHost, backend)
 	s.bills = bills.New(scopedHost, backend, records.Slots)
 
 	s.cpuTurnstile = bulkhead.NewTurnstile(host.Clock)

@@ -17,7 +17,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/meter"
 )
 
@@ -253,9 +252,6 @@ func (s *Server) encryptAndSend(ctx context.Context, state *requestState, record
 	}
 	sends := make([]queue.Send, len(messages))
 	for i, m := range messages {
-		if s.records.Level() < feature.TopicDedup { // older hosts in the cluster do not support the scope
-			m.DedupScope = ""
-		}
 		sends[i] = s.encodeMessage(state, record, encrypter, m, protocol.BodyDigest(m.Body))
 	}
 	return s.partitionsFor(state, record).Send(ctx, record, sends)

@@ -46,8 +46,6 @@ type Hosts interface {
 type Table struct {
 	host  node.Host
 	hosts Hosts
-	// ready reports whether all hosts of the installation know reports.
-	ready func() bool
 
 	mu      sync.Mutex // guards the fields below
 	known   map[ID]*Consumer
@@ -57,9 +55,8 @@ type Table struct {
 }
 
 // New returns an empty Table.
-func New(host node.Host, hosts Hosts, ready func() bool) *Table {
-	return &Table{host: host, hosts: hosts, ready: ready, known: map[ID]*Consumer{},
-		subscriptions: map[uint64]*subscription{}}
+func New(host node.Host, hosts Hosts) *Table {
+	return &Table{host: host, hosts: hosts, known: map[ID]*Consumer{}, subscriptions: map[uint64]*subscription{}}
 }
 
 // ID tells consumers apart.
@@ -226,9 +223,6 @@ func (c *Consumer) NoteLate(late queue.Lateness, timeout time.Duration) {
 // report tells the slots about their consumers until ctx ends.
 func (t *Table) report(ctx context.Context) {
 	for node.Wait(ctx, t.host.Clock, backend.ConsumersInterval) == nil {
-		if !t.ready() {
-			continue
-		}
 		reports := t.Reports()
 		sent, cancel := context.WithTimeout(ctx, backend.ConsumersInterval/2)
 		t.host.Tasks.Each("report consumers of a slot", len(reports), func(i int) { // slots without a leader take long

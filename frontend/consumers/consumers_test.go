@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,8 +40,8 @@ func TestSlotsLearnWhatTheirConsumersDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := nodetest.RealHost(t)
 		host.Name = "frontend-1"
-		to, ready := &slots{}, atomic.Bool{}
-		table := New(host, to, ready.Load)
+		to := &slots{}
+		table := New(host, to)
 		header := "header with a long rest, AKIA1"
 		id := ID{Queue: 7, Key: header[len(header)-5:], Address: "10.0.0.1"}
 		shop := table.Find(id, 2, "aws-sdk-go-v2/1 "+strings.Repeat("é", 300))
@@ -55,8 +54,6 @@ func TestSlotsLearnWhatTheirConsumersDo(t *testing.T) {
 		other := table.Find(ID{Queue: 8}, 1, "")
 
 		time.Sleep(11 * time.Second)
-		require.Empty(t, to.reports(), "hosts of an earlier level do not know reports")
-		ready.Store(true)
 		for range 12 {
 			time.Sleep(10 * time.Second)
 			shop.Receive(10, false, time.Now())
@@ -93,7 +90,7 @@ func TestSlotsLearnWhatTheirConsumersDo(t *testing.T) {
 
 func TestTheTableIsBoundedWhateverConnects(t *testing.T) {
 	host := nodetest.RealHost(t)
-	table := New(host, &slots{}, func() bool { return false })
+	table := New(host, &slots{})
 	var first *Consumer
 	for i := range 3 * consumersMax {
 		c := table.Find(ID{Queue: 7, Address: fmt.Sprint(i)}, 0, "")

@@ -20,7 +20,7 @@ type subscription struct {
 }
 
 // CountDeliveries adds to the counts of a subscription. queue is the ID of its record, and slot holds its first
-// partition. The caller must check feature.DeliveryReports.
+// partition.
 func (t *Table) CountDeliveries(queue uint64, slot uint16, more backend.Deliveries) {
 	now := t.host.Clock.Now()
 	t.mu.Lock()

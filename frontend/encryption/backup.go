@@ -154,9 +154,6 @@ func proveKeyring(ctx context.Context, client caller, address string, backup uin
 	dataKeys []*catalog.DataKey) (err error) {
 	if len(dataKeys) == 0 {
 		_, err = callBriefly(ctx, client, address, MethodBackup, append(binary.BigEndian.AppendUint64(nil, backup), 1))
-		if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Code == rpc.CodeBadRequest {
-			return nil // an earlier release cannot tell
-		}
 	}
 	for _, record := range dataKeys {
 		_, err = callBriefly(ctx, client, address, MethodRewrap, msgpack.Encode(record))

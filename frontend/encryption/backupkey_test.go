@@ -13,7 +13,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// lettered are frontends of an earlier release. An address is a digit, and then a letter for each key of the keyring.
+// lettered are fake frontends. An address is a digit, and then a letter for each key of the keyring.
 // Key a decrypts the data keys, and a frontend with the key ? is away.
 type lettered struct{}
 
@@ -25,14 +25,12 @@ func keysOf(letters string) [][]byte {
 	return newKeyring(keys).BackupKeys(7)
 }
 
-func (lettered) Call(_ context.Context, address string, method rpc.Method, body []byte) ([]byte, error) {
+func (lettered) Call(_ context.Context, address string, method rpc.Method, _ []byte) ([]byte, error) {
 	switch {
 	case strings.Contains(address, "?"):
 		return nil, rpc.ErrNotSent
 	case method == MethodRewrap && !strings.Contains(address, "a"):
 		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable}
-	case method == MethodBackup && len(body) != 8:
-		return nil, &rpc.RemoteError{Code: rpc.CodeBadRequest}
 	}
 	return slices.Concat(keysOf(address[1:])...), nil
 }

@@ -101,7 +101,7 @@ func (d *DataKeys) checkKeyring(ctx context.Context) error {
 }
 
 // refuseIfRestoring returns ErrUnavailable for a queue that is being restored, if its account has no data key yet.
-// Below feature.DataKeysFirst that key may come after the queues, and another key would make the restore fail.
+// That key may still come from the backup, and another key would make the restore fail.
 func (d *DataKeys) refuseIfRestoring(ctx context.Context, queue *catalog.Queue) error {
 	if !queue.Restoring || d == nil || d.keyring == nil || d.known(queue.Account) != nil {
 		return nil

@@ -187,7 +187,7 @@ func (w *watcher) save(ctx context.Context, otherPath string) (string, error) {
 func SaveAt(ctx context.Context, client caller, address, otherPath string) (string, error) {
 	text, err := client.Call(ctx, address, MethodSave, []byte(otherPath))
 	if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Code == rpc.CodeUnknownMethod {
-		return "", errors.New("it has no keyring file, or runs an earlier version, which cannot write its keyring")
+		return "", errors.New("it has no keyring file")
 	}
 	return string(text), err
 }

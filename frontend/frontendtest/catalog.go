@@ -7,7 +7,6 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Apply executes a command of the catalog.
@@ -155,9 +154,6 @@ func (w *World) Subscriptions(ctx context.Context, account, topic string) ([]*ca
 }
 
 func (w *World) SubscriptionsTo(_ context.Context, account, topic, endpoint string) ([]*catalog.Queue, error) {
-	if agreed := w.Agreed.Load(); endpoint != "" && agreed != 0 && agreed < feature.EndpointLookups {
-		return nil, errors.New("an earlier metadata host cannot read the request")
-	}
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	if w.Unreachable {

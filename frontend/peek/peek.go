@@ -30,7 +30,7 @@ type Request struct {
 	// Backlog asks instead for the messages of a long backlog that wait on the disks. They have no receipt handles.
 	Backlog bool `json:"backlog,omitempty"`
 	// Segment asks instead for the readable messages of this damaged segment of Partition, of which no host has an intact
-	// copy. They all come in one response. Frontends below feature.GiveUpSegments do not know these fields.
+	// copy. They all come in one response.
 	Segment   uint64 `json:"run,omitempty"`
 	Partition int    `json:"partition,omitempty"`
 }

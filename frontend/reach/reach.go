@@ -26,7 +26,7 @@ const (
 	Nothing
 )
 
-// Header has the Reach in the answer to a health check. Earlier releases neither send nor read it.
+// Header has the Reach in the answer to a health check.
 const Header = "Chasqui-Reach"
 
 // String returns the value of Header.

@@ -31,7 +31,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 )
 
@@ -359,18 +358,4 @@ func TestNoDutyMovesIfAllFrontendsFail(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestNoDutyIsDeclinedBesideEarlierPrograms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCrew(t)
-		c.Agreed.Store(feature.DeclinedDuties - 1)
-		usual, send, arrived := c.begin(t, "push")
-		usual.fault.Store(lostReceives)
-		send()
-		frontendtest.Repeat(2*time.Minute, func() { require.Zero(t, usual.pusher.Declines()) })
-		usual.fault.Store("")
-		time.Sleep(time.Minute)
-		require.Equal(t, 1, arrived(), "lost receives make no dead letter")
-	})
 }

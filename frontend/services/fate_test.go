@@ -150,6 +150,7 @@ var allErrors = map[string]errorRow{
 	"metadata.ErrInvalidAttribute": {fate: foreign}, "metadata.InvalidAttributeError": {fate: foreign},
 	"metadata.ErrTooManyTags": {fate: foreign}, "metadata.ErrProtected": {fate: foreign},
 	"metadata.ErrNotRestorable": {fate: foreign}, "metadata.ErrNameTaken": {fate: foreign},
+	"metadata.ErrMissingTarget": {fate: foreign},
 	"partitions.ErrTaskRunning": {fate: foreign}, "partitions.ErrNoSuchTask": {fate: foreign},
 	"partitions.ErrTaskEnded": {fate: foreign}, "partitions.ErrTooManySchedules": {fate: foreign},
 	"partitions.ErrNotScheduleOwner": {fate: foreign},

@@ -42,31 +42,22 @@ func SubscriptionRecord(topic, id string) string {
 	return topicPrefix + topicPrefix + topic + topicPrefix + id
 }
 
-// The ID of a subscription is a UUID (RFC 9562), and these constants are the values of its version field. From the
-// level feature.RandomSubscriptionIDs on, the ID is random. Below that level it is a hash that is derived from the
-// subscription's endpoint, so others can guess it.
-const (
-	uuidVersionRandom = 4
-	uuidVersionHashed = 8
-)
+// The ID of a subscription is a UUID (RFC 9562), and this is the value of its version field, because it is
+// random. Releases before level 8 derived it from the subscription's endpoint, so others can guess those IDs.
+const uuidVersionRandom = 4
 
-// SubscriptionID formats id as the UUID of a new subscription. level is the cluster's feature level. From
-// feature.RandomSubscriptionIDs on, id must be random. Below that level it must be the hash.
+// SubscriptionID formats id, which must be random, as the UUID of a new subscription.
 //
 // http is true if the subscriber is an HTTP server, and false if it is a queue. Frontends may differ in which URLs they
 // are allowed to call (--push-allow), and need to tell the two kinds apart by the record's name alone. So the flag is
 // stored in the lowest bit of the UUID.
-func SubscriptionID(id [16]byte, level int, http bool) string {
+func SubscriptionID(id [16]byte, http bool) string {
 	id[15] &^= 1
 	if http {
 		id[15] |= 1
 	}
-	version := byte(uuidVersionRandom)
-	if level < feature.RandomSubscriptionIDs {
-		version = uuidVersionHashed
-	}
-	id[6] = id[6]&0x0f | version<<4 // the UUID's version
-	id[8] = id[8]&0x3f | 0x80       // the UUID's variant
+	id[6] = id[6]&0x0f | uuidVersionRandom<<4 // the UUID's version
+	id[8] = id[8]&0x3f | 0x80                 // the UUID's variant
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
 }
 

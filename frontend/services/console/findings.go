@@ -17,13 +17,11 @@ import (
 // subscriptions belong to their topic.
 type findings struct {
 	byRecord map[metadata.QueueKey][]diagnosis.Finding
-	// level is the level of the cluster, 0 if no metadata host answers.
-	level int
 }
 
 // findingsFor returns the findings for the session of a request.
 func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
-	status, _, d, err := c.diagnose(q)
+	_, _, d, err := c.diagnose(q)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +37,7 @@ func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
 		}
 		all = d.Findings()
 	}
-	found := &findings{map[metadata.QueueKey][]diagnosis.Finding{}, status.Level}
+	found := &findings{map[metadata.QueueKey][]diagnosis.Finding{}}
 	for _, f := range all {
 		if key := recordIn(&f); key.Name != "" {
 			found.byRecord[key] = append(found.byRecord[key], f)

@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 const (
@@ -136,8 +135,7 @@ type subscriptionView struct {
 	Waiting int    `json:"waiting"`
 	Oldest  int64  `json:"oldest"`
 	Problem string `json:"problem"`
-	// Counted says that the cluster's level has the counts below. They begin when the frontends start.
-	Counted   bool   `json:"counted"`
+	// The counts below begin when the frontends start.
 	Delivered uint64 `json:"delivered"`
 	Filtered  uint64 `json:"filtered"`
 	Failed    uint64 `json:"failed"`
@@ -222,9 +220,7 @@ func (c *Console) subscriptions(q *pageRequest, records []*catalog.Queue, found 
 		name, id := catalog.ParseTopicRecord(record.Name)
 		s, topic, d := &views[i], c.topicARN(record.Account, name), &deliveries[i]
 		s.ARN, s.Delivered, s.Filtered, s.Failed = topic+":"+id, d.Delivered, d.Filtered, d.Failed()
-		if s.Counted = found.level >= feature.DeliveryReports; s.Counted {
-			s.rate, s.deadLetterRate = &d.PerSecond, &d.DeadLettersPerSecond
-		}
+		s.rate, s.deadLetterRate = &d.PerSecond, &d.DeadLettersPerSecond
 		if counted := counts[record.ID]; counted != nil && !s.Pending {
 			s.Waiting, s.Oldest, s.Failed = messagesIn(counted), counted.OldestSentMs, s.Failed+counted.Missed
 		}

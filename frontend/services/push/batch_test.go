@@ -16,8 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/services/servicetest"
-	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // slowFunction is a Lambda function that records its invocations.
@@ -132,9 +130,4 @@ func TestABatchSizeThatCannotWorkIsRejected(t *testing.T) {
 	s.SetAttribute(url, "ChasquiPushBatchSize", "5")
 	require.Equal(t, "5", s.Attribute(url, "ChasquiPushBatchSize"))
 	require.Contains(t, rejection("ChasquiPushFormat", "body"), "one message per request")
-}
-
-func TestABatchSizeNeedsItsLevel(t *testing.T) {
-	command := catalog.Command{Kind: catalog.KindSetAttributes, Patch: catalog.Patch{Given: []string{"PushBatchSize"}}}
-	require.Equal(t, feature.PushBatchSize, command.Level())
 }

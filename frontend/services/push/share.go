@@ -11,7 +11,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 const (
@@ -74,9 +73,6 @@ type heardDeclines struct {
 
 // Declines returns the duties that other frontends should take, for the heartbeats of this frontend.
 func (p *Pusher) Declines() metadata.Declines {
-	if p.frontend.Records.Level() < feature.DeclinedDuties {
-		return metadata.Declines{}
-	}
 	p.sharing.Lock()
 	defer p.sharing.Unlock()
 	return metadata.Declines{Isolated: p.declines.Isolated || p.isIsolated(), Duties: p.declines.Duties}
@@ -112,12 +108,11 @@ type roster struct {
 	self  string
 	own   fitness // without the declines of single duties
 	heard map[string]heardDeclines
-	moves bool // all frontends understand declines
 }
 
 func (p *Pusher) roster() roster {
-	r := roster{self: p.host.Name, moves: p.frontend.Records.Level() >= feature.DeclinedDuties}
-	if r.moves && p.isIsolated() {
+	r := roster{self: p.host.Name}
+	if p.isIsolated() {
 		r.own = isolated
 	}
 	p.sharing.Lock()
@@ -137,7 +132,7 @@ func (r *roster) claim(others []string, key dutyKey) (c claim, falls bool) {
 			return claim{}, false
 		}
 		c.standsIn = c.standsIn || w > own
-		if r.moves && f != isolated && (c.next == "" || f < c.nextFitness || f == c.nextFitness && w > most) {
+		if f != isolated && (c.next == "" || f < c.nextFitness || f == c.nextFitness && w > most) {
 			c.next, c.nextFitness, c.behindNext, most = id, f, w > own, w
 		}
 	}

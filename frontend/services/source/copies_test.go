@@ -12,24 +12,30 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/queue"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
-	"chasqui/node/level/feature"
 )
 
 // TestAMoveThatBeginsAgainStoresNothingTwice ends a move by force while its deletes fail. The source is a chasqui, or
-// has receipt handles that say nothing. The first part may be at the level before.
+// has receipt handles that say nothing. The first part may store no copy IDs, as releases before level 9 did.
 func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
-	for _, test := range []struct {
-		opaque, ends bool
-		level        int
-	}{{ends: true}, {opaque: true, ends: true}, {level: feature.Sources}, {opaque: true, level: feature.Sources}} {
+	for _, test := range []struct{ opaque, ends, noCopyIDs bool }{
+		{ends: true}, {opaque: true, ends: true}, {noCopyIDs: true}, {opaque: true, noCopyIDs: true},
+	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := servicetest.NewWorld(t), servicetest.NewOldService(t)
-				w.Agreed.Store(int64(test.level))
-				s := w.WithServices(t, servicetest.AllowPush)
 				var deletes atomic.Bool
+				w.Refuse = func(_ uint16, command *queue.Command) error {
+					if test.noCopyIDs && !deletes.Load() && command.Fetch != nil {
+						for i := range command.Fetch.Messages {
+							command.Fetch.Messages[i].CopyID = queue.Fetched{}.CopyID
+						}
+					}
+					return nil
+				}
+				s := w.WithServices(t, servicetest.AllowPush)
 				handler := func(response http.ResponseWriter, r *http.Request) {
 					if r.Header.Get("X-Amz-Target") == "AmazonSQS.DeleteMessageBatch" && !deletes.Load() {
 						refuse(response, http.StatusServiceUnavailable, "ServiceUnavailable")
@@ -50,7 +56,6 @@ func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				pusher.Close()
 				time.Sleep(30 * time.Second)
-				w.Agreed.Store(0)
 				deletes.Store(true)
 				s.OK("SetQueueAttributes", document{"QueueUrl": here, "Attributes": documentOf(servicetest.Fed("q"))})
 				s.PushTo(w, handler)

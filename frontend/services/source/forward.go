@@ -13,7 +13,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // A queue can also give its messages to a queue elsewhere. Package push does that, and this file only speaks to the
@@ -109,7 +108,7 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 		for i := range next {
 			batch[i] = outgoingOf(&next[i], c.isFIFO())
 			if batch[i].ID = strconv.Itoa(i); withIDs {
-				batch[i].MessageDeduplicationID = c.deduplicationID(&next[i], fromFIFO)
+				batch[i].MessageDeduplicationID = deduplicationID(&next[i], fromFIFO)
 			}
 		}
 		var connected atomic.Bool
@@ -182,12 +181,8 @@ func nextBatch(left []protocol.ReceivedMessage, most int, ordered bool) (next, l
 	return next, later
 }
 
-// deduplicationID returns one that is the same each time that a message is sent. Frontends of earlier levels would
-// repeat it with another one if it had the position.
-func (c *client) deduplicationID(m *protocol.ReceivedMessage, fromFIFO bool) string {
-	if c.service.level() < feature.SourceOptions {
-		return m.MessageID.String()
-	}
+// deduplicationID returns one that is the same each time that a message is sent.
+func deduplicationID(m *protocol.ReceivedMessage, fromFIFO bool) string {
 	return m.MessageID.String() + "-" + positionOf(m.ReceiptHandle, fromFIFO)
 }
 

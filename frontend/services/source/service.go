@@ -124,6 +124,3 @@ func (s *Service) keyOf(ctx context.Context, record *catalog.Queue) (Key, error)
 	key, _ := ParseKey(text) // it was checked when it was set
 	return key, nil
 }
-
-// level returns the level of the installation.
-func (s *Service) level() int { return s.frontend.Records.Level() }

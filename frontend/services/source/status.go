@@ -14,7 +14,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // stage is a part of the work that can fail for a reason of its own.
@@ -124,9 +123,8 @@ func (s *fetchLoop) recordReceived(record *catalog.Queue, messages []Message) {
 
 // inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
 func (s *fetchLoop) inUse() {
-	if s.report.QuietSinceMs = 0; s.service.level() >= feature.SourceOptions {
-		s.report.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
-	}
+	s.report.QuietSinceMs = 0
+	s.report.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
 }
 
 // fetchAttributes asks the source how many messages it has, and what its settings are.

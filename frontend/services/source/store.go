@@ -14,7 +14,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file has what a Fetcher does with the queues here.
@@ -30,12 +29,9 @@ func (s *Service) store(
 	if err != nil {
 		return nil, err
 	}
-	fetch, copies := &queue.Fetch{}, s.level() >= feature.SourceCopies
+	fetch := &queue.Fetch{}
 	for _, id := range deleted {
-		fetch.DeletedWithoutCopyID = append(fetch.DeletedWithoutCopyID, id)
-	}
-	if copies {
-		fetch.DeletedWithCopyID, fetch.DeletedWithoutCopyID = fetch.DeletedWithoutCopyID, nil
+		fetch.DeletedWithCopyID = append(fetch.DeletedWithCopyID, id)
 	}
 	refused = make([]bool, len(messages))
 	blocked := map[string]bool{} // groups of a FIFO queue with a message that is refused
@@ -43,17 +39,12 @@ func (s *Service) store(
 		m := &messages[i]
 		if m.MarkerSeq > 0 {
 			fetch.Released = append(fetch.Released, queue.ReleasedGroup{Group: m.GroupID.Value, Through: m.MarkerSeq})
-			if copies {
-				fetch.DelayMs = int64(record.Attributes.DelaySeconds) * 1000
-			}
+			fetch.DelayMs = int64(record.Attributes.DelaySeconds) * 1000
 			continue
 		}
 		send := s.queues.Encode(record, encrypter, m.SenderID, &m.OutgoingMessage)
 		send.MessageID, send.DelayMs = m.MessageID, 0
-		one := queue.Fetched{Send: send, SentMs: m.SentMs}
-		if copies {
-			one.CopyID = m.DedupKey
-		}
+		one := queue.Fetched{Send: send, SentMs: m.SentMs, CopyID: m.DedupKey}
 		if one.SourceARN, err = s.deadLetterOf(ctx, record, m.DeadLetterOf); err != nil {
 			return nil, err
 		}

@@ -22,7 +22,6 @@ import (
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/webtoken"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 )
 
@@ -197,9 +196,6 @@ func TestThePathOfAPrincipalDoesNotCount(t *testing.T) {
 			&sqs.SendMessageInput{QueueUrl: aws.String(frontendtest.URLOfQ), MessageBody: aws.String("a")})
 		return err
 	}
-	w.Agreed.Store(feature.PrincipalPaths - 1)
-	require.Contains(t, root.MayNot("SetQueueAttributes", frontendtest.PolicyOfQ(naming("Deny"))), "level")
-	w.Agreed.Store(feature.PrincipalPaths)
 	root.May("SetQueueAttributes", frontendtest.PolicyOfQ(naming("Allow")))
 	require.NoError(t, send())
 	shown := root.Do("GetQueueAttributes", document{"QueueUrl": frontendtest.URLOfQ, "AttributeNames": []string{"Policy"}})

@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // actions has a row for each action of SNS.
@@ -48,9 +47,6 @@ const changesMax = 5
 
 // createTopic answers CreateTopic. A topic that exists stays as it is. Then all that the request gives must be equal.
 func (s *Service) createTopic(ctx context.Context, c *Caller, q *sns.CreateTopicRequest) (protocol.Response, error) {
-	if s.records.Level() < feature.Topics {
-		return nil, errNoTopicsYet
-	}
 	fifo := slices.ContainsFunc(q.Attributes, func(a protocol.Pair) bool {
 		return a.Name == topicFIFO && strings.EqualFold(a.Value, isTrue)
 	})
@@ -78,10 +74,6 @@ func (s *Service) createTopic(ctx context.Context, c *Caller, q *sns.CreateTopic
 	}
 	return &sns.TopicResponse{TopicArn: arn.String()}, s.sameTopic(record, given, tags)
 }
-
-// errNoTopicsYet is the answer while some hosts run an earlier version.
-var errNoTopicsYet = &protocol.AttributeError{Unsupported: true, Reason: "Topics require all hosts to run this " +
-	"version of chasqui, and the cluster to have reached its level (see chasqui status)."}
 
 // newTopic stores a topic, or returns the one that another request has made meanwhile.
 func (s *Service) newTopic(

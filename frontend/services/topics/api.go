@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // API returns the API of SNS, as the frontend knows it.
@@ -268,5 +267,5 @@ func (s *Service) allowsCrossOrigin(r *http.Request) bool {
 
 // doubtsLinks reports whether a link without the secret only makes the service send the endpoint a whole one.
 func (s *Service) doubtsLinks() bool {
-	return s.frontend.Policies.Accounts() != nil && s.records.Level() >= feature.RandomSubscriptionIDs
+	return s.frontend.Policies.Accounts() != nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,8 +13,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/filter"
 	"chasqui/frontend/services/sns"
-	"chasqui/metadata"
-	"chasqui/node/level/feature"
 )
 
 // topicAttribute is an attribute that clients can set on a topic or a subscription. All others are refused.
@@ -255,15 +252,6 @@ func (s *Service) changesOf(
 			return nil, err
 		}
 		changes[a.Name], of[a.Name] = value, value
-	}
-	// An earlier frontend could not read such a filter, and would refuse every publish to the topic.
-	if set := changes[subscriptionFilter]; set != "" && s.records.Level() < feature.WildcardFilters {
-		if parsed, err := filter.Parse(set, filterScope(of)); err == nil && parsed.Extended() {
-			return nil, fmt.Errorf("%s: %w", subscriptionFilter, &metadata.LevelError{Level: feature.WildcardFilters})
-		}
-	}
-	if set := changes[deliveryPolicy]; set != "" && s.records.Level() < feature.VerbatimDeliveryPolicy {
-		changes[deliveryPolicy] = sns.WholePolicy(set)
 	}
 	return changes, nil
 }

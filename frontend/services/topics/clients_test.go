@@ -9,7 +9,6 @@ import (
 
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
-	"chasqui/node/level/feature"
 )
 
 func TestTopicsTakeTheSpellingsOfRealClients(t *testing.T) {
@@ -28,22 +27,6 @@ func TestTopicsTakeTheSpellingsOfRealClients(t *testing.T) {
 		require.Equal(t, []string{`{"default":"a"}`}, frontendtest.Bodies(got))
 		require.Contains(t, got[0]["MessageAttributes"], "n")
 	}
-}
-
-func TestAWildcardFilterWaitsForItsLevel(t *testing.T) {
-	w := servicetest.NewWorld(t)
-	c := w.WithServices(t)
-	c.Topic("CreateTopic", "Name", "t")
-	_, subscription := c.SubscribeQueue(frontendtest.ARNOfT, "q")
-	filter := func(rule string) []string {
-		return []string{"SubscriptionArn", subscription, "AttributeName", "FilterPolicy",
-			"AttributeValue", `{"k":[` + rule + `]}`}
-	}
-	w.Agreed.Store(feature.WildcardFilters - 1)
-	c.Topic("SetSubscriptionAttributes", filter(`{"anything-but":{"prefix":"a"}}`)...)
-	require.Contains(t, c.RefusesTopic("SetSubscriptionAttributes", filter(`{"wildcard":"a*"}`)...), "level")
-	w.Agreed.Store(feature.WildcardFilters)
-	c.Topic("SetSubscriptionAttributes", filter(`{"wildcard":"a*"}`)...)
 }
 
 func TestEveryAPIAnswersInJSONIfItIsAsked(t *testing.T) {

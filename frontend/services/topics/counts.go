@@ -4,12 +4,11 @@ import (
 	"chasqui/backend"
 	"chasqui/frontend/drops"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // count adds to the counts of a subscription, which the console and "chasqui topic show" have.
 func (s *Service) count(sub *subscription, more backend.Deliveries) {
-	if more != (backend.Deliveries{}) && s.records.Level() >= feature.DeliveryReports {
+	if more != (backend.Deliveries{}) {
 		s.frontend.Consumers.CountDeliveries(sub.record.ID, sub.record.Slots[0], more)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"chasqui/backend"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
-	"chasqui/node/level/feature"
 )
 
 // countsAfterThree publishes three messages, and returns the counts by endpoint.
@@ -61,15 +60,12 @@ func TestEachSubscriptionCountsWhatBecameOfMessages(t *testing.T) {
 func TestConfirmationsAndRetriesAreNotCounted(t *testing.T) {
 	for _, one := range []struct {
 		status int32
-		level  int64
 		want   backend.Deliveries
 	}{
-		{http.StatusOK, 0, backend.Deliveries{Delivered: 3}}, {http.StatusBadGateway, 0, backend.Deliveries{Lost: 3}},
-		{http.StatusOK, feature.DeliveryReports - 1, backend.Deliveries{}},
+		{http.StatusOK, backend.Deliveries{Delivered: 3}}, {http.StatusBadGateway, backend.Deliveries{Lost: 3}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, c, topic := servicetest.NewTopic(t, "orders")
-			w.Agreed.Store(one.level)
 			c.SubscribeServer(w, topic, servicetest.Answering(one.status))
 			require.Equal(t, one.want, countsAfterThree(w, c, topic, "orders")["http://shop/orders"])
 		})

@@ -32,18 +32,10 @@ func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 	return s.queueTime(m).Sub(time.UnixMilli(ms))
 }
 
-// attemptTimeMax is more than the longest backoff between two attempts.
-const attemptTimeMax = 20 * time.Minute
-
 // queueTime returns the present time of the queue that a message is from. The clock of this frontend may be wrong or
-// jump, so it only measures how long the message was held. Before feature.ReceiveTime, queues do not tell their time.
-// Then the clock counts only as far as the attempts since the first receive can have taken.
+// jump, so it only measures how long the message was held.
 func (s *Service) queueTime(m *protocol.ReceivedMessage) time.Time {
-	if !m.QueueTime.IsZero() {
-		return m.QueueTime.Add(min(node.Since(s.host.Clock, m.LocalTime), queue.VisibilityMsMax*time.Millisecond))
-	}
-	first := firstReceive(m)
-	return first.Add(min(max(0, s.host.Clock.Now().Sub(first)), time.Duration(push.ReceiveCount(m))*attemptTimeMax))
+	return m.QueueTime.Add(min(node.Since(s.host.Clock, m.LocalTime), queue.VisibilityMsMax*time.Millisecond))
 }
 
 // firstReceive returns when a message was first received, by the time of its queue.

@@ -221,7 +221,7 @@ func (s *Service) sendToQueue(
 			outcomes[i] = outcomeFailed
 			continue
 		}
-		entry.ID, entry.Sender = strconv.Itoa(len(entries)), s.senderOf(sub, to)
+		entry.ID, entry.Sender = strconv.Itoa(len(entries)), senderOf(sub, to)
 		entries = append(entries, entry)
 	}
 	if len(entries) > 0 {

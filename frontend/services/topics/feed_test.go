@@ -1,13 +1,14 @@
 package topics
 
 import (
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
 )
 
@@ -17,14 +18,11 @@ func TestAClockThatIsFarAheadEndsNoRetries(t *testing.T) {
 	for age, expires := range map[time.Duration]bool{
 		13 * day: false, 14*day - time.Minute: true, 20 * day: true, 365 * day: false,
 	} {
-		sent := strconv.FormatInt(s.host.Clock.Now().Add(-age).UnixMilli(), 10)
-		for receives, want := range map[string]bool{"5000": expires, "5": false} {
-			m := &protocol.ReceivedMessage{SystemAttributes: []protocol.Pair{
-				{Name: "SentTimestamp", Value: sent}, {Name: "ApproximateFirstReceiveTimestamp", Value: sent},
-				{Name: "ApproximateReceiveCount", Value: receives},
-			}}
-			require.Equal(t, want, s.expiresSoon(m), "%v after %s receives", age, receives)
+		m := &protocol.ReceivedMessage{
+			SystemAttributes: []protocol.Pair{{Name: "SentTimestamp", Value: "0"}},
+			QueueTime:        time.Unix(0, 0).Add(age), LocalTime: s.host.Clock.Now(),
 		}
+		require.Equal(t, expires, s.expiresSoon(m), age)
 	}
 }
 
@@ -34,6 +32,17 @@ func TestAClockThatJumpsWhileAMessageIsHeldEndsNoRetries(t *testing.T) {
 		SystemAttributes: []protocol.Pair{{Name: "SentTimestamp", Value: "0"}},
 		QueueTime:        time.Unix(1, 0), LocalTime: s.host.Clock.Now().Add(-20 * 24 * time.Hour),
 	}))
+}
+
+// A release before level 10 may have delivered the message already, so its retries must keep that release's scope.
+func TestAnUnscopedMessageKeepsItsDeduplicationScope(t *testing.T) {
+	sub := &subscription{record: &catalog.Queue{}, settings: settings{
+		subscriptionRaw: isTrue, subscriptionEndpoint: "arn:aws:sqs:us-east-1:000000000000:q.fifo",
+	}}
+	m := &published{Message: &sns.Message{}, sequence: "7"}
+	entry, err := new(Service).queueMessage(t.Context(), sub, sub.queue(), m)
+	require.NoError(t, err)
+	require.Equal(t, "7", entry.DedupScope)
 }
 
 func TestAMessageAgesWhileItIsHeld(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -104,7 +103,7 @@ func (s *Service) checkRoom(ctx context.Context, c *Caller, t *topic, messages [
 func (s *Service) settle(ctx context.Context, c *Caller, t *topic, messages []*published, feeds []*feed) error {
 	var refused []*feed
 	for _, f := range feeds {
-		if atLimit(f.err) && s.records.Level() >= feature.FullSubscriptions {
+		if atLimit(f.err) {
 			s.full.add(f.sub, s.host.Clock.Now())
 			refused = append(refused, f)
 		}

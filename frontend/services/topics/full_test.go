@@ -17,7 +17,6 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -121,10 +120,10 @@ func TestASpentOverdraftCausesOneCopyAtMost(t *testing.T) {
 	})
 }
 
-// Earlier backend hosts have no overdraft. SDKs must then not repeat a batch that a subscriber has got.
+// If even the overdraft is rejected, SDKs must not repeat a batch that a subscriber has got.
 func TestABatchThatASubscriberHasGotFailsByEntry(t *testing.T) {
 	f := newFullTopic(t, errShareFull)
-	f.w.Agreed.Store(feature.FullSubscriptions - 1)
+	f.refusals[backend.Overdraw] = errShareFull
 	require.Equal(t, "false", f.Topic("PublishBatch", f.batch(forAll)...).Get(t, "Failed", "member", "SenderFault"))
 }
 

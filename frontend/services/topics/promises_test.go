@@ -18,7 +18,6 @@ import (
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // publishOrder publishes a message. On FIFO topics its deduplication ID is always the same.
@@ -94,26 +93,20 @@ func TestSubscriptionsShareNoDeadLetter(t *testing.T) {
 	}
 }
 
-// Frontends learn of a level at different times, so a repeat may also come from a frontend with the earlier level.
-func TestARepeatIsRecognisedWhenTheLevelChanges(t *testing.T) {
-	const before, after = feature.DeliveryScopes - 1, feature.DeliveryScopes
-	for _, levels := range [][2]int64{{before, after}, {after, before}} {
-		synctest.Test(t, func(t *testing.T) {
-			w, c, topic := servicetest.NewTopic(t, "t.fifo")
-			w.Agreed.Store(levels[0])
-			url, _ := c.SubscribeQueue(topic, "q.fifo", servicetest.RawDelivery...)
-			require.Empty(t, c.Receive(url)) // the queue is in its slot then
-			loseAnswer(t, w, "q.fifo", 20*time.Second)
-			c.PushTo(w, nil)
-			publishOrder(c, topic, "m")
-			time.Sleep(10 * time.Second)
-			require.Equal(t, "1", c.Attribute(url, "ApproximateNumberOfMessages"))
-			w.Agreed.Store(levels[1])
-			publishOrder(c, topic, "m")
-			time.Sleep(2 * time.Minute)
-			require.Equal(t, []string{"m"}, frontendtest.Bodies(c.Receive(url)))
-		})
-	}
+func TestARepeatIsRecognisedAfterALostResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := servicetest.NewTopic(t, "t.fifo")
+		url, _ := c.SubscribeQueue(topic, "q.fifo", servicetest.RawDelivery...)
+		require.Empty(t, c.Receive(url)) // the queue is in its slot then
+		loseAnswer(t, w, "q.fifo", 20*time.Second)
+		c.PushTo(w, nil)
+		publishOrder(c, topic, "m")
+		time.Sleep(10 * time.Second)
+		require.Equal(t, "1", c.Attribute(url, "ApproximateNumberOfMessages"))
+		publishOrder(c, topic, "m")
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, []string{"m"}, frontendtest.Bodies(c.Receive(url)))
+	})
 }
 
 func TestATopicFeedsAnAtMostOnceQueueOnce(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // published is a message of a topic.
@@ -33,8 +32,8 @@ type published struct {
 	kind, token string
 	// redriven says that the message has come back from the dead-letter queue of its subscription.
 	redriven bool
-	// scoped says that it was published with feature.DeliveryScopes. The message carries this, so that all attempts to
-	// deliver it have the same deduplication ID, also if the level rises between them.
+	// scoped says that queues deduplicate the message separately for each subscription. It is false only for a message
+	// that a release before level 10 has stored, whose deduplication ID must stay that of its earlier deliveries.
 	scoped bool
 	// received is the message in the queue of a subscription, nil while it is published.
 	received *protocol.ReceivedMessage
@@ -162,7 +161,7 @@ func (s *Service) newPublished(c *Caller, content *sns.Content, message *sns.Mes
 	return &published{
 		content: content, Message: message, id: id.String(), storedID: id,
 		timestamp: sns.FormatTimestamp(s.host.Clock.Now()), baseURL: c.Base, trace: c.Trace,
-		scoped: s.records.Level() >= feature.DeliveryScopes,
+		scoped: true,
 	}
 }
 

@@ -14,9 +14,7 @@ import (
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Messages in the dead-letter queue of a subscription can go to the subscriber again. A move task takes them to the
@@ -42,11 +40,7 @@ func (s moveTargets) TargetARN(target queue.Target) string {
 // a new address. It never gets those of another topic, of a queue, or of a subscription that can take them back.
 func (s moveTargets) Route(ctx context.Context, c *extension.Caller, deadLetter *catalog.Queue, destination string,
 	shared bool) (*extension.MoveRoute, error) {
-	chooses := s.records.Level() >= feature.DeadLetterOrigins
-	if !chooses && shared && destination == "" {
-		return nil, nil
-	}
-	found, err := s.returnable(ctx, deadLetter)
+	found, err := s.deadLettersInto(ctx, deadLetter)
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
@@ -54,9 +48,6 @@ func (s moveTargets) Route(ctx context.Context, c *extension.Caller, deadLetter 
 	switch arn, notSubscription := sns.ParseSubscriptionARN(destination); {
 	case destination == "" && len(found) == 1 && !shared:
 		target = 0
-	case destination == "" && !chooses:
-		return nil, apierror.New(apierror.InvalidParameter, "The messages come from several subscriptions, "+
-			"and do not record which one. Specify a DestinationArn, which gets the messages of all subscriptions.")
 	case destination == "":
 	case notSubscription != nil:
 		return route, nil
@@ -133,23 +124,14 @@ func (one *subscription) internalQueue() queue.Target {
 }
 
 // senderOf returns the sender ID of the messages that a subscription sends to a queue, "" for the usual one.
-func (s *Service) senderOf(one *subscription, to queue.Target) string {
-	if to == one.queue() || s.records.Level() < feature.DeadLetterOrigins {
+func senderOf(one *subscription, to queue.Target) string {
+	if to == one.queue() {
 		return ""
 	}
 	return queue.SubscriptionSender(one.internalQueue())
 }
 
-// returnable returns the subscriptions that have a queue as their dead-letter queue.
-func (s *Service) returnable(ctx context.Context, deadLetter *catalog.Queue) (found []*subscription, err error) {
-	found, err = s.deadLettersInto(ctx, deadLetter)
-	if len(found) > 0 && s.records.Level() < feature.SubscriptionRedrive {
-		return nil, &protocol.AttributeError{Reason: "Messages cannot return to a subscription yet: " +
-			(&metadata.LevelError{Level: feature.SubscriptionRedrive}).Error() + "."}
-	}
-	return found, err
-}
-
+// deadLettersInto returns the subscriptions that have a queue as their dead-letter queue.
 func (s *Service) deadLettersInto(ctx context.Context, deadLetter *catalog.Queue) (found []*subscription, err error) {
 	topic := ""
 	for after := ""; ; {

@@ -31,10 +31,6 @@ func TestDeadLettersReturnToTheirSubscriber(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Equal(t, "1", c.Attribute(dead, "ApproximateNumberOfMessages"))
 
-			w.Agreed.Store(7)
-			require.Contains(t, c.Fails("StartMessageMoveTask", move), "must run a version of level 8")
-			w.Agreed.Store(0)
-
 			status.Store(http.StatusOK)
 			c.OK("StartMessageMoveTask", move)
 			require.NoError(t, w.Move())
@@ -73,21 +69,14 @@ func TestADeadLetterThatFailsAgainIsKept(t *testing.T) {
 	}
 }
 
-// TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination names the wrong and the right one, at a
-// level at which dead letters do not name their subscription.
-func TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination(t *testing.T) {
+func TestADestinationMustUseTheDeadLetterQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, c, topic := servicetest.NewTopic(t, "orders")
-		w.Agreed.Store(9)
+		_, c, topic := servicetest.NewTopic(t, "orders")
 		c.Create("dead")
 		redrive := servicetest.WithAttributes("RedrivePolicy", `{"deadLetterTargetArn":"`+frontendtest.ARNOf("dead")+`"}`)
 		_, billing := c.SubscribeQueue(topic, "billing", redrive...)
 		c.SubscribeQueue(topic, "mail", redrive...)
 		_, other := c.SubscribeQueue(topic, "search")
-		require.Contains(
-			t, c.Fails("StartMessageMoveTask", document{"SourceArn": frontendtest.ARNOf("dead")}),
-			"gets the messages of all subscriptions",
-		)
 		require.Contains(t, c.Fails("StartMessageMoveTask", document{
 			"SourceArn": frontendtest.ARNOf("dead"), "DestinationArn": other,
 		}), "doesn't exist")

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -20,7 +18,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Settings of subscriptions that are no attributes.
@@ -32,7 +29,7 @@ const (
 	// subscriptionToken is the secret that confirms the subscription.
 	subscriptionToken = "Token"
 	// subscriptionUntil is when a subscription is removed unless its endpoint confirms it. One that was ended without a
-	// signature has it too, because its endpoint may subscribe again. Only earlier versions read the time.
+	// signature has it too, because its endpoint may subscribe again. Only its presence counts, not the time.
 	subscriptionUntil        = "Until"
 	subscriptionUnsubscribed = "Ended"
 	// subscriptionBaseURL is the scheme and host by which the subscriber has reached this service.
@@ -217,11 +214,7 @@ func (s *Service) checkEndpoint(t *topic, q *sns.SubscribeRequest) (owner string
 		}
 		return target.Account, nil
 	case protocolHTTP, protocolHTTPS:
-		endpoint := q.Endpoint.Value
-		if s.records.Level() >= feature.EndpointPasswords {
-			endpoint = userInfo.ReplaceAllString(endpoint, "$1")
-		}
-		reason := push.CheckURL(endpoint)
+		reason := push.CheckURL(userInfo.ReplaceAllString(q.Endpoint.Value, "$1"))
 		switch {
 		case t.record.FIFO:
 			return "", sns.Invalid("Invalid protocol type: " + q.Protocol)
@@ -324,21 +317,14 @@ func feedAttributes(endpoint string) catalog.Attributes {
 }
 
 // newSubscription stores a subscription. Its id is random, because it is the secret in the link that ends the
-// subscription. Before feature.RandomSubscriptionIDs it comes from the topic and the endpoint, so that two attempts
-// make one subscription.
+// subscription.
 func (s *Service) newSubscription(ctx context.Context, t *topic, set settings) (*catalog.Queue, error) {
 	text, err := set.text()
 	if err != nil {
 		return nil, err
 	}
 	endpoint, http := set[subscriptionEndpoint], set[subscriptionProtocol] != protocolSQS
-	level := s.records.Level()
-	bits := [16]byte(protocol.RandomID(s.host.Random))
-	if level < feature.RandomSubscriptionIDs {
-		hash := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(endpoint+"\n"), t.record.ID))
-		bits = [16]byte(hash[:])
-	}
-	id := catalog.SubscriptionID(bits, level, http)
+	id := catalog.SubscriptionID(protocol.RandomID(s.host.Random), http)
 	request := metadata.CreateRequest{
 		Account: t.record.Account, Name: catalog.SubscriptionRecord(t.arn.Topic, id),
 		Given: append([]string{"Topic"}, feedGiven...), Attributes: feedAttributes(endpoint),

@@ -18,7 +18,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // Config says how a Service works.
@@ -34,7 +33,7 @@ type Config struct {
 type Subscriptions interface {
 	// Subscriptions returns the records of all subscriptions of a topic.
 	Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error)
-	// SubscriptionsTo leaves out the subscriptions that deliver to other endpoints. It needs feature.EndpointLookups.
+	// SubscriptionsTo leaves out the subscriptions that deliver to other endpoints.
 	SubscriptionsTo(ctx context.Context, account, topic, endpoint string) ([]*catalog.Queue, error)
 	// DeletedQueue returns the last record of a deleted queue that can be restored. It needs feature.DeliveryToDeleted.
 	DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
@@ -246,9 +245,6 @@ func (s *Service) bareTopic(ctx context.Context, c *Caller) (*topic, error) {
 
 // topicForEndpoint is presentTopic, but may leave out the subscriptions of other endpoints.
 func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint string) (*topic, error) {
-	if s.records.Level() < feature.EndpointLookups {
-		return s.presentTopic(ctx, c)
-	}
 	record, err := topicRecord(ctx, c)
 	if err != nil {
 		return nil, err

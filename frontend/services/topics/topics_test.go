@@ -37,7 +37,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -245,12 +244,11 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 			return last().UnsubscribeURL
 		}
 		for _, earlier := range []bool{false, true} {
-			if earlier {
-				w.Agreed.Store(feature.RandomSubscriptionIDs - 1)
-			}
 			c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprintf("http://shop/%t", earlier))
 			require.Equal(t, http.StatusOK, click(last().SubscribeURL))
-			w.Agreed.Store(0)
+			if earlier {
+				makeIDGuessable(t, w, "orders", "http://shop/true")
+			}
 			ends := link()
 			guess, _, guessable := strings.Cut(ends, "&Token=")
 			require.Equal(t, earlier, guessable)
@@ -269,6 +267,20 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 			require.Equal(t, "UnsubscribeConfirmation", last().Type)
 		}
 	})
+}
+
+// makeIDGuessable gives the subscription of an endpoint the kind of ID that releases before level 8 stored.
+func makeIDGuessable(t *testing.T, w *servicetest.World, topic, endpoint string) {
+	records, err := w.SubscriptionsTo(t.Context(), testAccount, topic, endpoint)
+	require.NoError(t, err)
+	require.Len(t, records, 1)
+	_, err = w.Delete(t.Context(), metadata.DeleteRequest{Account: testAccount, Name: records[0].Name})
+	require.NoError(t, err)
+	_, err = w.CreateQueue(t.Context(), metadata.CreateRequest{
+		Account: testAccount, Name: catalog.SubscriptionRecord(topic, "12345678-1234-8234-8234-123456789ab1"),
+		Given: []string{"Topic", "PushUrl", "PushFormat"}, Attributes: records[0].Attributes,
+	})
+	require.NoError(t, err)
 }
 
 func attributeOf(result *frontendtest.Element, name string) string {

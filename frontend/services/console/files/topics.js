@@ -67,8 +67,8 @@ function subscribers(topic) {
     ${topic.more ? html`<p class="soft">Showing the first ${count(topic.subscriptions.length)}.</p>` : ''}`;
 }
 
-function counts({ counted, pending, delivered, filtered, failed, noMatch }) {
-  if (!counted || pending) return '';
+function counts({ pending, delivered, filtered, failed, noMatch }) {
+  if (pending) return '';
   return html`<p class="counts"><span><b>${count(delivered)}</b> delivered</span>
     <span><b>${count(filtered)}</b> filtered out</span>
     <span class=${failed ? 'wrong' : ''}><b>${count(failed)}</b> failed</span></p>
