@@ -7,7 +7,7 @@ import "chasqui/node/rpc"
 //
 // Ordinary sends use WithinLimits. The other values serve topics. A topic must deliver a message to all its subscribed
 // queues or to none. So it first asks each queue with CheckOnly. It then sends with Overdraw, which succeeds even if a
-// queue has become full since the check. Leaderless queues support neither. See feature.FullSubscriptions.
+// queue has become full since the check. Leaderless queues support neither.
 type Admission uint8
 
 const (

@@ -34,11 +34,11 @@ var (
 	CaptureRPC = Method[CaptureRequest, EmptyResponse]{MethodCapture, attemptTimeout}
 	// ReadCaptureRPC reads a part of a captured partition. Only the host that has taken the capture can serve it.
 	ReadCaptureRPC = Method[ReadCaptureRequest, CapturePart]{MethodReadCapture, readCaptureTimeout}
-	// ReadIntactRPC is ReadCaptureRPC, but leaves out the messages that no host can read (feature.BackupGaps).
+	// ReadIntactRPC is ReadCaptureRPC, but leaves out the messages that no host can read.
 	ReadIntactRPC = Method[ReadCaptureRequest, IntactPart]{MethodReadIntact, readCaptureTimeout}
 	// ListCaptureRPC lists the partitions in a capture.
 	ListCaptureRPC = Method[ListCaptureRequest, CaptureList]{MethodListCapture, readCaptureTimeout}
-	// ReleaseCaptureRPC makes a host discard a capture (feature.ConcurrentBackups).
+	// ReleaseCaptureRPC makes a host discard a capture.
 	ReleaseCaptureRPC = Method[CaptureRequest, EmptyResponse]{MethodReleaseCapture, attemptTimeout}
 )
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -60,15 +59,14 @@ type Consumer struct {
 	Received, Deleted uint64
 	// Recent is its work in about the last minute.
 	Recent Work
-	// Sends is true if the entry describes a producer or a subscription. It needs feature.SenderReports.
+	// Sends is true if the entry describes a producer or a subscription.
 	Sends bool
 	// Source is set in entries about the queue's source: the remote SQS queue from which this queue imports messages.
 	// There are two kinds. An entry with a Key describes one producer that sends to the source, and Key is that producer's
 	// SenderId there. The entry without a Key stands for all these producers together, and its Source has the state of the
 	// remote queue.
 	Source *Source
-	// Deliveries is set if the entry describes a subscription of a topic, whose internal queue is Queue. It needs
-	// feature.DeliveryReports.
+	// Deliveries is set if the entry describes a subscription of a topic, whose internal queue is Queue.
 	Deliveries *Deliveries
 }
 
@@ -89,7 +87,7 @@ const DeliveriesMax = 20_000
 type Deliveries struct {
 	Delivered, Filtered, DeadLetters, Lost uint64
 	// Refused counts the messages whose sends were rejected. A frontend reports this count for ordinary queues too, in a
-	// Deliveries whose other fields are 0. It needs feature.Balances.
+	// Deliveries whose other fields are 0.
 	Refused uint64
 }
 
@@ -123,7 +121,7 @@ type Source struct {
 	Trouble                     string // why the fetches fail, or "" if they work
 	// IdleSinceMs replaces QuietSinceMs for a FIFO source. The counts of such a source also include chasqui's own marker
 	// messages. IdleSinceMs ignores the markers: since that time, no other message was fetched or is known to be in the
-	// source. It needs feature.SourceOptions.
+	// source.
 	IdleSinceMs int64
 	// Looked and Empty are the result of an operator's check whether the source is empty. The operator requests it by
 	// setting the queue's attribute SourceLook to the current time. When the check has finished, Looked is that time.
@@ -135,8 +133,7 @@ const troubleBytesMax = 512
 
 // Fields writes or reads the source.
 func (s *Source) Fields(f *msgpack.Fields) {
-	supported := f.ReaderKnows(feature.SourceOptions)
-	optional := f.Begin(6, supported && s.IdleSinceMs != 0, supported && s.Looked != 0, supported && s.Empty)
+	optional := f.Begin(6, s.IdleSinceMs != 0, s.Looked != 0, s.Empty)
 	f.Uint64(&s.Visible)
 	f.Uint64(&s.Delayed)
 	f.Uint64(&s.InFlight)
@@ -248,7 +245,7 @@ func (c *Consumer) Fields(f *msgpack.Fields) {
 		latenessField
 		deliveriesField
 	)
-	hasLateness := c.Recent.Lateness != queue.Lateness{} && f.ReaderKnows(feature.LateDeletes)
+	hasLateness := c.Recent.Lateness != queue.Lateness{}
 	lastField := f.Begin(13, c.Sends, c.Source != nil, hasLateness, c.Deliveries != nil)
 	f.Uint64(&c.Queue)
 	f.Cut(&c.Key, consumerBytesMax)
@@ -314,24 +311,7 @@ type Consumers struct{ Found []Consumer }
 
 // Fields writes or reads the response.
 func (c *Consumers) Fields(f *msgpack.Fields) {
-	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) {
-		if f.ReaderKnows(one.level()) { // leave out the kinds of entries that an older caller cannot decode
-			f.Record(one)
-		}
-	})
-}
-
-// level returns the lowest protocol level at which a reader understands this kind of entry.
-func (c *Consumer) level() int {
-	switch {
-	case c.Deliveries != nil && c.Deliveries.Refused > 0:
-		return feature.Balances
-	case c.Deliveries != nil:
-		return feature.DeliveryReports
-	case c.Sends:
-		return feature.SenderReports
-	}
-	return feature.ConsumerReports
+	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
 }
 
 // ReportConsumers sends a frontend's report to the leader of report.Slot.

@@ -11,8 +11,6 @@
 //   - A frontend is a server of the SQS API, and the main user of this package.
 //   - A leaderless queue is replicated without Raft, so any host of its slot serves it.
 //   - A cap is an operator's limit on the stored bytes of a queue or an account.
-//   - The level is the cluster's protocol version. Each constant of package feature is the level that introduced a
-//     feature, so "needs feature.X" means that the cluster must have reached that level.
 //
 // Most requests and responses have a method Fields, which both encodes and decodes them (package node/msgpack). In it,
 // f.Begin(n, ...) begins a record of n fields. Each further argument says whether an optional last field is written,

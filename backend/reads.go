@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"chasqui/backend/history"
@@ -86,20 +85,13 @@ func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 	return nil, fmt.Errorf("%w: slot %d: %w", ErrUnavailable, slot, cmp.Or(errs, errNoHosts))
 }
 
-// historyAt asks one host for the events of a message. It first asks for the newer format, with withLocationMark. A
-// host of an earlier release rejects the longer request, and is asked again without the mark.
+// historyAt asks one host for the events of a message.
 func (c *Client) historyAt(ctx context.Context, address string, request []byte) ([]history.Event, error) {
-	withLocation := true
-	markedRequest := append(slices.Clip(request), withLocationMark)
-	response, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, markedRequest)
-	if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Code == rpc.CodeBadRequest {
-		withLocation = false
-		response, err = c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, request)
-	}
+	response, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, append(request, historyMark))
 	if err != nil {
 		return nil, err
 	}
-	return history.Decode(response, withLocation)
+	return history.Decode(response)
 }
 
 // errNoHosts means that the topology has no hosts for a slot.
@@ -183,25 +175,24 @@ func encodeHistoryRequest(slot uint16, id queue.PartitionID, message [16]byte) [
 	return append(encodeStatsRequest(slot, id), message[:]...)
 }
 
-// withLocationMark is the optional last byte of a MethodHistory request. It sets HistoryRequest.WithLocation.
-const withLocationMark = 1
+// historyMark ends a MethodHistory request, unless it is only a probe (monitor.go). Without the mark, a host of level
+// 12 would leave the locations out of its response.
+const historyMark = 1
 
 // HistoryRequest is the decoded body of a MethodHistory request.
 type HistoryRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
 	MessageID [16]byte
-	// WithLocation asks for the newer format, in which each event also has the message's partition and sequence number.
-	WithLocation bool
 }
 
 // DecodeHistoryRequest reads the body of a MethodHistory request.
 func DecodeHistoryRequest(b []byte) (HistoryRequest, error) {
-	withLocation := len(b) == historyBytes+1 && b[historyBytes] == withLocationMark
-	if !withLocation && len(b) != historyBytes {
+	isMarked := len(b) == historyBytes+1 && b[historyBytes] == historyMark
+	if !isMarked && len(b) != historyBytes {
 		return HistoryRequest{}, errMessage
 	}
 	slot, id, err := DecodeStatsRequest(b[:statsRequestBytes])
 	messageID := [16]byte(b[statsRequestBytes:])
-	return HistoryRequest{Slot: slot, Partition: id, MessageID: messageID, WithLocation: withLocation}, err
+	return HistoryRequest{Slot: slot, Partition: id, MessageID: messageID}, err
 }

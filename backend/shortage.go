@@ -16,7 +16,7 @@ import (
 // MethodShortage carries a Shortage from one backend host to another.
 const MethodShortage rpc.Method = 88
 
-// ShortageRPC describes MethodShortage. It needs feature.Shortages.
+// ShortageRPC describes MethodShortage.
 var ShortageRPC = Method[Shortage, EmptyResponse]{Number: MethodShortage}
 
 // ShortageQueuesMax bounds each list of queues in a Shortage.
@@ -31,7 +31,7 @@ type Shortage struct {
 	Used int64
 	// Full has the largest of the queues that exceed their share of the memory, and so must not grow.
 	Full []FullQueue
-	// Disk is nil while the host has enough disk space and no partition is migrating to it. It needs feature.DiskShares.
+	// Disk is nil while the host has enough disk space and no partition is migrating to it.
 	Disk *DiskShortage
 }
 

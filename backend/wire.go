@@ -22,8 +22,8 @@ const (
 	// MethodStats: slot(2) partition(10) -> found(1) visible(8) inFlight(8) delayed(8) oldestSentMs(8) bytes(8)
 	// [extra(8)]. extra is queue.Stats.Missed if the partition was found, and otherwise queue.Stats.Floor.
 	MethodStats rpc.Method = 62
-	// MethodHistory: slot(2) partition(10) messageID(16) [withLocation(1)] -> events. Package history encodes the events,
-	// in its newer format if withLocation is present. Every replica responds, not only the leader.
+	// MethodHistory: slot(2) partition(10) messageID(16) [historyMark(1)] -> events. Package history encodes the events.
+	// Every replica responds, not only the leader.
 	MethodHistory rpc.Method = 70
 )
 

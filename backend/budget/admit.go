@@ -122,7 +122,7 @@ func (p *Plan) HasSpare() bool {
 			return false
 		}
 	}
-	return !p.Short() && p.facts.Stored < p.facts.Disk.Headroom
+	return !p.Short() && p.facts.Stored < p.facts.Headroom
 }
 
 // Admit returns why a command of the given kind must not add bytes to a queue, or "" if it may.
@@ -169,18 +169,12 @@ func (p *Plan) disksRefuse(queueID uint64, g Group, exceeds func(Share) bool) bo
 	ownRefuses := exceeds(p.disk.share(queueID))
 	refusing := 0
 	for _, host := range g.Responding {
-		low := slices.Contains(g.Low, host)
-		var refuses bool
-		switch {
-		case !p.facts.Disk.Divided: // the rule of older releases
-			refuses = low && exceeds(p.lowDisk.share(queueID))
-		case host == g.Self:
-			refuses = ownRefuses
-		default:
+		refuses := ownRefuses
+		if host != g.Self {
 			share, near := p.facts.Peers[host].Near[queueID]
 			reportedFull := near && exceeds(share)
 			// Reports arrive late. So a peer's disk that is filling up too is assumed to be as full as this host's.
-			presumedFull := ownRefuses && (near || low)
+			presumedFull := ownRefuses && (near || slices.Contains(g.Low, host))
 			refuses = reportedFull || presumedFull
 		}
 		if refuses {
@@ -216,7 +210,7 @@ func (p *Plan) admitCopy(size, others Size, hosts, behind []string) Refusal {
 		return ""
 	}
 
-	refusal := check(p.facts.Load, p.facts.Disk.Headroom)
+	refusal := check(p.facts.Load, p.facts.Headroom)
 	for _, host := range hosts {
 		if r, hasReported := p.facts.Peers[host]; hasReported && refusal == "" {
 			if slices.Contains(behind, host) {

@@ -35,7 +35,7 @@ type Host struct {
 	mu       sync.Mutex // guards the fields below, and those of the sources
 	sources  map[*Source]struct{}
 	peers    map[string]Report
-	disk     Disk
+	headroom int64 // the latest measurement of the disk; see Facts.Headroom
 	stored   int64 // the bytes that all sources have on disk
 	measured int64 // the value of stored when the disk was last measured
 	drift    int64 // by how many bytes the sources have changed since the plan was made
@@ -46,7 +46,7 @@ func New(limit int64) *Host {
 	h := &Host{
 		ownLimit: limit,
 		sources:  map[*Source]struct{}{},
-		disk:     Disk{Headroom: Unlimited},
+		headroom: Unlimited,
 		arrivals: arrivals{queues: map[uint64]int64{}, reservations: map[queue.PartitionID]reservation{}},
 	}
 	h.limit.Store(limit)
@@ -94,8 +94,6 @@ func (h *Host) Plan() *Plan {
 		// free space, but at most DiskBytesMin. A larger jump comes from a replica that has started, and whose files were
 		// already on disk.
 		growth := min(max(0, h.stored-h.measured), DiskBytesMin)
-		disk := h.disk
-		disk.Headroom = max(0, disk.Headroom-growth)
 
 		h.drift = 0
 		h.plan.Store(Decide(Facts{
@@ -104,7 +102,7 @@ func (h *Host) Plan() *Plan {
 			Holdings:  h.holdings,
 			Stored:    h.stored,
 			Replicas:  len(h.sources),
-			Disk:      disk,
+			Headroom:  max(0, h.headroom-growth),
 			Peers:     h.peers,
 		}))
 	}
@@ -131,11 +129,11 @@ func (h *Host) SetPeers(peers map[string]Report) {
 	h.plan.Store(nil)
 }
 
-// SetDisk records a new measurement of the host's disk.
-func (h *Host) SetDisk(disk Disk) {
+// SetHeadroom records a new measurement of the host's disk; see Facts.Headroom.
+func (h *Host) SetHeadroom(bytes int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.disk = disk
+	h.headroom = bytes
 	h.measured = h.stored
 	h.plan.Store(nil)
 }

@@ -62,18 +62,10 @@ type Facts struct {
 	Stored int64
 	// Replicas is the number of replicas on the host.
 	Replicas int
-	Disk     Disk
+	// Headroom is how many more bytes of messages fit on the disk before it counts as low on space.
+	Headroom int64
 	// Peers has the reports of the hosts that share a slot with this host, by host ID.
 	Peers map[string]Report
-}
-
-// Disk is a measurement of a host's disk.
-type Disk struct {
-	// Headroom is how many more bytes of messages fit before the disk counts as low on space.
-	Headroom int64
-	// Divided is true if the shares of the disk depend on Headroom. It is false while some hosts may run a release without
-	// feature.DiskShares. The older rule then applies: only low disks limit the queues, which divide DiskBytesMin.
-	Divided bool
 }
 
 // Report is what a host tells its peers about its shortages. Leaders need that: a follower must apply everything that
@@ -84,7 +76,7 @@ type Report struct {
 	// Full has, by queue ID, the memory of each queue that exceeds its share. It is empty unless the host is above its
 	// limit.
 	Full map[uint64]int64
-	// Headroom is the host's Disk.Headroom.
+	// Headroom is the host's Facts.Headroom.
 	Headroom int64
 	// Near has, by queue ID, the queues that are near or above their shares of the disk.
 	Near map[uint64]Share
@@ -113,7 +105,6 @@ type Plan struct {
 	drain   *division // memory for messages that are reloaded for consumers
 	add     *division // memory for new messages
 	disk    *division // disk space for new messages
-	lowDisk *division // the same under the older rule; see Disk.Divided
 }
 
 // Decide returns the plan for a host. It iterates over f.Holdings only if some pool must be divided, and does not
@@ -138,12 +129,6 @@ func Decide(f Facts) *Plan {
 		minimal := min(p.Limit/fullParts, free+u.overdraft(p.Limit))
 		return divide(r, max(0, u.pool(free+exempt), minimal))
 	}
-	divideDisk := func(bytes int64) *division {
-		if f.Stored <= bytes/2 { // even if all queues doubled, they would fit
-			return nil
-		}
-		return divide(OnDisk, bytes)
-	}
 
 	if p.Used > WaitingBytes {
 		p.waiting = divide(InMemory, WaitingBytes)
@@ -157,10 +142,9 @@ func Decide(f Facts) *Plan {
 	// Windows do not count against sends. Otherwise a FIFO queue's search for a free group would get sends rejected.
 	p.add = divideMemory(adding, outsideWindow, p.windows)
 
-	freeDisk := min(f.Disk.Headroom, Unlimited)
-	p.disk = divideDisk(max(DiskBytesMin, adding.pool(freeDisk)))
-	if !f.Disk.Divided {
-		p.lowDisk = divideDisk(DiskBytesMin)
+	diskPool := max(DiskBytesMin, adding.pool(min(f.Headroom, Unlimited)))
+	if f.Stored > diskPool/2 { // otherwise all queues would fit even if they doubled
+		p.disk = divide(OnDisk, diskPool)
 	}
 	return p
 }
@@ -182,7 +166,7 @@ func lowestLimit(limit int64, peers map[string]Report) int64 {
 // not stop its healthy peers.
 func (p *Plan) Report(n int) Report {
 	own := p.facts.Load
-	r := Report{Headroom: p.facts.Disk.Headroom, Full: map[uint64]int64{}, Near: map[uint64]Share{}}
+	r := Report{Headroom: p.facts.Headroom, Full: map[uint64]int64{}, Near: map[uint64]Share{}}
 	if own.Above(reportPercent) {
 		r.Load = Load{Limit: own.Limit, Used: max(0, own.Used-p.facts.Unwritten)}
 	}
@@ -219,5 +203,5 @@ func (p *Plan) AboveLimit() bool { return Load{Limit: p.Limit, Used: p.Used - p.
 
 // WasteMax returns how many bytes of deleted messages the files of one replica may hold before they are compacted.
 func (p *Plan) WasteMax() int64 {
-	return p.facts.Disk.Headroom / wasteParts / int64(max(1, p.facts.Replicas))
+	return p.facts.Headroom / wasteParts / int64(max(1, p.facts.Replicas))
 }

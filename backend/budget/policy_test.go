@@ -65,7 +65,7 @@ func (m *model) decide() *Plan {
 	for _, q := range m.queues {
 		f.Used, f.Stored = f.Used+q.Memory, f.Stored+q.Stored
 	}
-	f.Disk = Disk{Headroom: max(0, m.disk-f.Stored), Divided: true}
+	f.Headroom = max(0, m.disk-f.Stored)
 	return Decide(f)
 }
 
@@ -241,7 +241,7 @@ func TestMigrationsLeaveRoomForSmallQueues(t *testing.T) {
 		m, now := drawModel(t), time.Now()
 		h, backlog := New(0), m.disk/100*rapid.Int64Range(55, 300).Draw(t, "percent")
 		m.queues[1].Stored = m.disk / 20
-		h.SetDisk(Disk{Headroom: m.disk - m.queues[1].Stored, Divided: true})
+		h.SetHeadroom(m.disk - m.queues[1].Stored)
 		partitions := rapid.Int64Range(4, 32).Draw(t, "partitions")
 		for i := range uint64(partitions) {
 			if h.Reserve(queue.PartitionID{Queue: i}, Size{Disk: backlog / partitions}, nil, nil, now) == "" {
@@ -262,7 +262,7 @@ func runAway(t require.TestingT, disk, log int64, account string) (held, room in
 		require.Empty(t, plan.Admit(Send, 2, mib, alone), "the log goes on")
 		if plan.Admit(Send, 1, mib, alone) != "" {
 			require.Contains(t, plan.Report(2).Near, uint64(1))
-			return m.queues[0].Stored, plan.facts.Disk.Headroom
+			return m.queues[0].Stored, plan.facts.Headroom
 		}
 	}
 }

@@ -67,14 +67,11 @@ func TestTheLifeOfAMessage(t *testing.T) {
 	require.EqualValues(t, 2, life[3].Number)
 	require.Empty(t, r.log.Pages().Of(queue.PartitionID{Queue: 8}, message))
 
-	for _, located := range []bool{false, true} {
-		told, err := Decode(Encode(life, located), located)
-		require.NoError(t, err)
-		require.Len(t, told, 5)
-		require.Equal(t, []any{life[3].AtMs, life[3].Request, life[3].Number, life[3].Kind},
-			[]any{told[3].AtMs, told[3].Request, told[3].Number, told[3].Kind})
-		require.Equal(t, located, told[3].seq == life[3].seq)
-	}
+	told, err := Decode(Encode(life))
+	require.NoError(t, err)
+	require.Len(t, told, 5)
+	require.Equal(t, []any{life[3].AtMs, life[3].Request, life[3].Number, life[3].Kind, life[3].seq},
+		[]any{told[3].AtMs, told[3].Request, told[3].Number, told[3].Kind, told[3].seq})
 }
 
 // A message that dies again after it was sent back comes to its dead-letter queue twice.

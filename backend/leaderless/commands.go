@@ -191,10 +191,6 @@ func (m *Member) execute(t *task, forwarded bool) error {
 func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) error {
 	c := t.command
 	if c.Kind == queue.KindSend || c.Kind == queue.KindTransfer {
-		if host := m.fullHost(now); host != "" {
-			reason := "the messages in the memory of " + host + " have reached its limit, so sends are refused"
-			return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason}
-		}
 		if err := m.checkFits(c); err != nil {
 			return err
 		}
@@ -228,16 +224,6 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 		t.result.Code = queue.BadCommand
 	}
 	return nil
-}
-
-// fullHost returns the first reachable peer that is out of memory for messages, or "".
-func (m *Member) fullHost(now time.Time) string {
-	for _, name := range m.roster.members {
-		if p := m.peers[name]; p != nil && p.full && m.roster.hears(name, now) {
-			return name
-		}
-	}
-	return ""
 }
 
 // configure creates, changes, deletes or restores a queue.
@@ -434,10 +420,9 @@ func (m *Member) remove(t *task, q *contents, now time.Time) {
 			t.result.Codes[i] = queue.HandleExpired // it is in flight
 			continue
 		}
-		if stored, _ := q.get(d); m.TimesDeletes != nil && m.TimesDeletes() {
-			t.result.TimeDelete(handle, queue.OK, queue.Deliveries{Count: stored.receives,
-				FirstMs: stored.firstReceiveMs, LastMs: stored.lastReceiveMs, VisibleAtMs: stored.visibleAtMs}, m.ms(now))
-		}
+		stored, _ := q.get(d)
+		t.result.TimeDelete(handle, queue.OK, queue.Deliveries{Count: stored.receives,
+			FirstMs: stored.firstReceiveMs, LastMs: stored.lastReceiveMs, VisibleAtMs: stored.visibleAtMs}, m.ms(now))
 		// If it is gone, the first attempt to delete it may not be stored yet.
 		t.last = m.do(&operation{kind: kindRemove, queue: t.command.Partition.Queue, target: d})
 		if host, ok := m.roster.first(m.machine.origins[d.boot()].host, now); ok {

@@ -50,7 +50,7 @@ func (m *Member) beat() {
 func (m *Member) says(now time.Time) *beat {
 	b := &beat{
 		from: m.Self, boot: m.boot, nowMs: m.roster.ownClock(now), stored: m.disk.stored,
-		status: m.roster.status, rows: m.roster.rows, full: m.full,
+		status: m.roster.status, rows: m.roster.rows,
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.peers)) {
 		if m.roster.hears(name, now) {
@@ -76,7 +76,6 @@ func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 		if p.boot != said.boot { // it has restarted, and may have lost what was not on its disk
 			p.boot, p.seen, p.stored = said.boot, vector{}, vector{}
 		}
-		p.full = said.full
 		p.stored.raise(said.stored)
 		p.seen.raise(said.rows[said.from].seen)
 		signal(p.more)

@@ -33,11 +33,6 @@ type Config struct {
 	RecentBytes int64
 	// Mover moves messages to dead-letter queues. Default nil: they are not moved.
 	Mover Mover
-	// Full reports whether this host is out of memory for messages. All other hosts then reject sends too, because every
-	// message is replicated here. It must be false below feature.HostFull. Default nil: never.
-	Full func() bool
-	// TimesDeletes reports whether all hosts know feature.LateDeletes. It may be nil.
-	TimesDeletes func() bool
 	// Budget counts the memory of the messages. Default nil: a budget of its own.
 	Budget *budget.Host
 	replication.NonRaftLog
@@ -67,7 +62,6 @@ type Member struct {
 	boot    Boot      // 0 until the host has heard from its peers, or has given up waiting
 	aheadMs int64     // how far most members' clocks are ahead of this host's; 0 unless its clock is wrong
 	leaptAt time.Time // when the wall clock last jumped forward
-	full    bool      // the latest result of Config.Full
 	turn    int       // counts receives, so that they rotate through the boots
 	waits   []*wait
 	polls   map[uint64][]*poll
@@ -86,7 +80,6 @@ type peer struct {
 	name         string
 	boot         Boot
 	seen, stored vector
-	full         bool
 	more         chan struct{} // capacity 1: there may be something to ship
 	tell         bool          // it must be told that more operations are on this host's disk
 	behind       map[Boot]lag
@@ -207,9 +200,8 @@ func (m *Member) watch(ctx context.Context) {
 // tick runs the periodic work. Each step checks for itself whether it is due.
 func (m *Member) tick() {
 	now := m.host.Clock.Now()
-	pinned, full := m.Pinned(), m.Full != nil && m.Full()
+	pinned := m.Pinned()
 	m.mu.Lock()
-	m.full = full
 	// Any live peer would have sent a heartbeat by now.
 	if m.boot == 0 && len(m.roster.members) > 0 && (len(m.roster.members) == 1 || m.roster.isSole() ||
 		now.Sub(m.roster.startedAt) >= silentAfter) {

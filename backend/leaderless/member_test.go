@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -37,7 +36,6 @@ type cluster struct {
 	running   map[string]*running
 	addresses map[string]string
 	cut       [2]string // hosts that cannot reach each other
-	full      string    // the host that has no memory
 }
 
 type running struct {
@@ -67,18 +65,6 @@ func (c *cluster) address(from, to string) (string, bool) {
 	return address, ok && c.cut != [2]string{from, to} && c.cut != [2]string{to, from}
 }
 
-func (c *cluster) isFull(name string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.full == name
-}
-
-func (c *cluster) setFull(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.full = name
-}
-
 func (c *cluster) start(name string) {
 	host := nodetest.MemoryHost(c.t, name, &c.network)
 	host.Disk = c.disks[name]
@@ -91,7 +77,7 @@ func (c *cluster) start(name string) {
 	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(c.t, err)
 	m, err := Start(host, Config{
-		Self: name, Slot: 3, RecentBytes: 64 << 20, Mover: &c.dead, Full: func() bool { return c.isFull(name) },
+		Self: name, Slot: 3, RecentBytes: 64 << 20, Mover: &c.dead,
 		NonRaftLog: replication.NonRaftLog{
 			Log: journal.Group(1), Client: client, Address: func(to string) (string, bool) { return c.address(name, to) },
 			EntryBytes: 128 << 10, Pinned: func() bool { return false },
@@ -596,29 +582,6 @@ func TestAHostThatHadNothingIsAskedLast(t *testing.T) {
 	require.Equal(t, []string{"c"}, asked())
 	q.elsewhere["c"] = now
 	require.Equal(t, []string{"b"}, asked())
-}
-
-// Each message comes to all hosts, so those that have memory must not fill the one that has none.
-func TestNoHostTakesMessagesForAFullOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		c.configure()
-		c.send("host-0", "a")
-		send := queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte("b")}}}
-		c.setFull("host-2")
-		eventually(t, func() bool {
-			_, err := c.try("host-0", send)
-			var refusal *rpc.RemoteError
-			return errors.As(err, &refusal) && refusal.Code == rpc.CodeOverloaded &&
-				strings.Contains(refusal.Message, "host-2")
-		})
-		c.receive("host-0", time.Minute) // consumers make room
-		c.setFull("")
-		eventually(t, func() bool {
-			result, err := c.try("host-0", send)
-			return err == nil && result.Code == queue.OK
-		})
-	})
 }
 
 func TestAMessageThatIsTooLargeForTheJournalEndsNoHost(t *testing.T) {

@@ -35,7 +35,6 @@ type beat struct {
 	hears  []string
 	status map[string]status
 	rows   map[string]row
-	full   bool // it has no memory for more messages; written only if it is true
 }
 
 func (b *beat) encode(slot uint16) []byte {
@@ -66,9 +65,6 @@ func (b *beat) encode(slot uint16) []byte {
 			w.String(other)
 			w.Uint64(r.knows[other])
 		}
-	}
-	if b.full {
-		w.Bool(true)
 	}
 	return w.Finish()
 }
@@ -102,9 +98,6 @@ func decodeBeat(body []byte) (*beat, error) {
 			said.knows[other] = r.Uint64()
 		}
 		b.rows[host] = said
-	}
-	if r.Err() == nil && r.Len() > 0 {
-		b.full = r.Bool()
 	}
 	if err := r.Finish(); err != nil {
 		return nil, fmt.Errorf("decoding a beat: %w", err)

@@ -16,7 +16,7 @@ type Balance struct {
 	// counter covers:
 	//   - Recurring messages that a schedule has sent.
 	//   - Messages that a consumer group loads from its log.
-	//   - Messages that were moved or purged below the level feature.Balances.
+	//   - Messages that were moved or purged by a release below level 11.
 	//   - Messages that were purged from a leaderless queue.
 	OtherIn uint64 `json:"other_in"`
 

@@ -26,8 +26,7 @@ const deliveriesAtOnce = 32
 //
 // Each frontend regularly reports the consumers of a queue to the slot of its first partition, so only that slot is
 // asked. It adds the delivery counts of a subscription to that report, as an entry in which the field Deliveries is
-// set. Frontends begin to do so when the cluster's protocol level has reached feature.DeliveryReports. Until then, all
-// counts are zero.
+// set.
 func (c *Client) DeliveryStats(ctx context.Context, subscriptions []*catalog.Queue) ([]Deliveries, error) {
 	counts := make([]Deliveries, len(subscriptions))
 	for batch := range slices.Chunk(indexes(len(subscriptions)), deliveriesAtOnce) {

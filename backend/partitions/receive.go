@@ -197,8 +197,7 @@ func (c *Client) replayAttempt(
 		const longPoll = true    // too many messages in flight are no error here
 		result, err := c.withFallbackTime(ctx, canFallBack).receiveFrom(ctx, record, partition, command, longPoll)
 		switch {
-		case canTryNext(ctx, err), errors.Is(err, ErrInvalid):
-			// ErrInvalid comes from a slot of an earlier release, which does not support a receive of 0 messages.
+		case canTryNext(ctx, err): // skip this partition
 		case err != nil:
 			return 0, nil, err
 		case len(result.MissingKeys) > 0:

@@ -11,22 +11,7 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
-
-// withEvictions is inShortage after the upgrade to feature.EvictedBodies.
-func withEvictions(t *testing.T, test func(t *testing.T, w *shortage)) {
-	inShortage(t, func(t *testing.T, w *shortage) {
-		w.server.ObserveLevel(feature.EvictedBodies)
-		time.Sleep(5 * time.Second)
-		test(t, w)
-	})
-}
-
-func atBothLevels(t *testing.T, test func(t *testing.T, w *shortage)) {
-	t.Run("before the upgrade", func(t *testing.T) { inShortage(t, test) })
-	t.Run("after the upgrade", func(t *testing.T) { withEvictions(t, test) })
-}
 
 // hold receives all messages, and deletes none.
 func (w *shortage) hold(id uint64, visibility time.Duration) (held []queue.Message) {
@@ -56,7 +41,7 @@ func TestBodiesWaitOnTheDiskInEveryState(t *testing.T) {
 			if testing.Short() && name != "plain" && name != "delay" {
 				t.Skip("each backlog has 24 MB, so -short runs a sample")
 			}
-			withEvictions(t, func(t *testing.T, w *shortage) {
+			inShortage(t, func(t *testing.T, w *shortage) {
 				w.create(1, shape.settings)
 				require.Equal(t, messages, w.fill(1, messages, size, shape.like))
 				w.requireContained()
@@ -74,7 +59,7 @@ func TestBodiesWaitOnTheDiskInEveryState(t *testing.T) {
 
 // The headers alone would not fit into memory.
 func TestAQuietTenantPassesABacklogOnTheDisk(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{})
 		require.Equal(t, 20_000, w.flood(1, 20_000, queue.Send{Group: "noisy"}))
 		require.Equal(t, 20_000, w.flood(1, 20_000, queue.Send{Group: "second", DelayMs: 30_000}))
@@ -97,7 +82,7 @@ func TestAQuietTenantPassesABacklogOnTheDisk(t *testing.T) {
 
 // One segment of each tenant would not fit into memory.
 func TestTenantsAtTheirConcurrencyHoldUpNoOthers(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		const tenants, each = 60, 600
 		w.create(1, queue.Settings{Flow: queue.Flow{GroupInFlightMax: 1}})
 		for i := range tenants {
@@ -122,7 +107,7 @@ func TestTenantsAtTheirConcurrencyHoldUpNoOthers(t *testing.T) {
 }
 
 func TestFIFOFindsAGroupBehindLargeMessages(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
 		require.Equal(t, 300, w.fill(1, 300, 100<<10, queue.Send{Group: "locked"}))
 		w.fill(1, 1, 10, queue.Send{Group: "free"})
@@ -139,7 +124,7 @@ func TestFIFOFindsAGroupBehindLargeMessages(t *testing.T) {
 }
 
 func TestConsumedLogsLeaveTheMemory(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		for id := uint64(1); id <= 30; id++ {
 			w.create(id, queue.Settings{Log: queue.LogSettings{Queue: id, RetentionMs: queue.RetentionMsMax}})
 			require.Equal(t, 9, w.fill(id, 9, 60<<10, queue.Send{}), id)
@@ -150,7 +135,7 @@ func TestConsumedLogsLeaveTheMemory(t *testing.T) {
 }
 
 func TestAFewOldMessagesDoNotKeepTheirSegments(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{})
 		require.Equal(t, 1000, w.fill(1, 1000, 16<<10, queue.Send{}))
 		w.delete(1, slices.DeleteFunc(w.hold(1, 30*time.Second), func(m queue.Message) bool { return m.Seq%10 == 0 }))
@@ -162,7 +147,7 @@ func TestAFewOldMessagesDoNotKeepTheirSegments(t *testing.T) {
 }
 
 func TestABacklogDrainsFarAboveTheLimit(t *testing.T) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{})
 		require.Equal(t, 100, w.fill(1, 100, 100<<10, queue.Send{}))
 		w.server.budget.NewSource().Report(1<<30, nil) // as after a restart with a lower limit

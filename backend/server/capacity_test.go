@@ -16,7 +16,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 )
@@ -126,6 +125,14 @@ func (w *shortage) problem(code health.Code) string {
 	return ""
 }
 
+// fillMemory sends messages to a FIFO queue with a source until a send is rejected, and returns how many were accepted.
+// They wait for the source, so they cannot be spilled.
+func (w *shortage) fillMemory(id uint64) int {
+	accepted := w.fill(id, 1000, 32<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs})
+	require.Less(w.t, accepted, 1000)
+	return accepted
+}
+
 // fetch brings a large message of the group "g" from a queue's source.
 func (w *shortage) fetch(id uint64, released ...queue.ReleasedGroup) error {
 	w.sent++
@@ -223,75 +230,64 @@ func TestFetchesWithoutDeletesGoToTheDiskFarAboveTheLimit(t *testing.T) {
 
 func TestASubscriptionThatFillsTheMemoryIsNamedAsOne(t *testing.T) {
 	inShortage(t, func(t *testing.T, w *shortage) {
-		w.create(1, queue.Settings{Name: catalog.SubscriptionRecord("orders", "7")})
-		w.fill(1, 1000, 32<<10, queue.Send{Group: "tenant"})
+		w.create(1, queue.Settings{Name: catalog.SubscriptionRecord("orders", "7"), FIFO: true, HasSource: true})
+		w.fillMemory(1)
 		require.Regexp(t, "1/subscription orders:7 .*chasqui topic show", w.problem(health.MemoryFull))
 	})
 }
 
 func TestOnlyTheQueueThatFillsTheMemoryIsRefused(t *testing.T) {
-	for _, like := range []queue.Send{{Group: "tenant"}, {DelayMs: 30_000}} {
-		inShortage(t, func(t *testing.T, w *shortage) {
-			w.create(1, queue.Settings{})
-			accepted := w.fill(1, 1000, 32<<10, like)
-			require.InDelta(t, 230, accepted, 10)
-			w.requireContained()
-			require.Contains(t, w.problem(health.MemoryFull), "Largest queues: 1/q1 (7 MiB)")
-			time.Sleep(30 * time.Second)
-			require.Equal(t, accepted, w.drain(1))
-			require.Empty(t, w.problem(health.MemoryFull))
-		})
-	}
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{FIFO: true, HasSource: true})
+		accepted := w.fillMemory(1)
+		require.InDelta(t, 230, accepted, 10)
+		w.requireContained()
+		require.Contains(t, w.problem(health.MemoryFull), "Largest queues: 1/q1 (7 MiB)")
+		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+		require.Equal(t, accepted+1, w.drain(1))
+		require.Empty(t, w.problem(health.MemoryFull))
+	})
 }
 
 func TestADeletedQueueIsNamedAsTheLargest(t *testing.T) {
 	inShortage(t, func(t *testing.T, w *shortage) {
-		deletion := queue.SoftDelete{Settings: w.create(1, queue.Settings{}), KeepMs: 3600_000}
-		w.fill(1, 1000, 32<<10, queue.Send{Group: "tenant"})
+		deletion := queue.SoftDelete{Settings: w.create(1, queue.Settings{FIFO: true, HasSource: true}), KeepMs: 3600_000}
+		w.fillMemory(1)
 		deletion.Settings.Version++
 		w.do(queue.Command{Kind: queue.KindDrop, Partition: partition, SoftDelete: &deletion}, 0)
 		require.Regexp(t, `1/q1 \(7 MiB, deleted\).* delete NAME --admin --final`, w.problem(health.MemoryFull))
 	})
 }
 
+// Bodies in flight are evicted, so it takes many messages until their headers fill the memory.
 func TestAConsumerThatDeletesNothingLeavesTheBacklogOnTheDisk(t *testing.T) {
-	inShortage(t, func(t *testing.T, w *shortage) {
+	const limit, backlog = 2 << 20, 10_000
+	withMemory(t, limit, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{})
 		w.create(2, queue.Settings{})
-		require.Equal(t, 200, w.fill(1, 200, 100<<10, queue.Send{}))
-		var held []queue.Message
-		for got := w.take(1, time.Hour); len(got) > 0; got = w.take(1, time.Hour) {
-			held = append(held, got...)
-		}
+		require.Equal(t, backlog, w.flood(1, backlog, queue.Send{}))
+		held := w.hold(1, time.Hour)
+		require.Less(t, len(held), backlog)
+		require.LessOrEqual(t, w.server.budget.Used(), int64(limit))
 		w.requireContained()
 		require.Regexp(t, "until others are deleted. Largest queues: 1/q1 ", w.problem(health.MemoryLow))
-		require.Equal(t, 100, w.fill(1, 100, 100<<10, queue.Send{}), "sends go to the disk")
-		require.Equal(t, 100, w.fill(2, 100, 100<<10, queue.Send{}))
+		require.Equal(t, 100, w.fill(1, 100, 25<<10, queue.Send{}), "sends go to the disk")
+		require.Equal(t, 100, w.fill(2, 100, 25<<10, queue.Send{}))
 		require.Equal(t, 100, w.drain(2), "another backlog comes from the disk")
 		w.delete(1, held)
-		require.Equal(t, 300-len(held), w.drain(1))
+		require.Equal(t, backlog+100-len(held), w.drain(1))
 		require.Empty(t, w.problem(health.MemoryLow))
 	})
 }
 
 func TestManyShortBacklogsGoToTheDisk(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		const first, queues, each = 1000, 100, 16
-		waited := false
 		for i := range uint64(queues * each) {
 			if i < queues {
 				w.create(first+i, queue.Settings{})
 			}
-			if w.fill(first+i%queues, 1, 16<<10, queue.Send{}) == 0 {
-				// Without evictions, what was reloaded stays in memory until its consumers have left.
-				require.Contains(t, t.Name(), "before_the_upgrade", i)
-				require.Greater(t, i, uint64(queues*each/2))
-				require.False(t, waited, i)
-				waited = true
-				time.Sleep(time.Minute)
-				w.requireContained()
-				require.Equal(t, 1, w.fill(first+i%queues, 1, 16<<10, queue.Send{}), i)
-			}
+			require.Equal(t, 1, w.fill(first+i%queues, 1, 16<<10, queue.Send{}), i)
 			if i/queues == each/2 { // slow consumers
 				_, err := w.at(first+i%queues, receive(1, 0), 0)
 				require.NoError(t, err)
@@ -305,7 +301,7 @@ func TestManyShortBacklogsGoToTheDisk(t *testing.T) {
 }
 
 func TestWhatASearchHasReloadedDoesNotSpillAgain(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
 		require.Equal(t, 1000, w.fill(1, 1000, 16<<10, queue.Send{Group: "g"}))
 		work := func(rounds int) (entries uint64) {
@@ -325,9 +321,9 @@ func TestWhatASearchHasReloadedDoesNotSpillAgain(t *testing.T) {
 }
 
 func TestASearchFindsAGroupBesideAnotherBacklog(t *testing.T) {
-	atBothLevels(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
-		w.create(2, queue.Settings{})
+		w.create(2, queue.Settings{FIFO: true, HasSource: true})
 		w.fill(1, 40, 16<<10, queue.Send{Group: "locked"})
 		w.fill(1, 1, 16<<10, queue.Send{Group: "free"})
 		for range 3 {
@@ -335,7 +331,7 @@ func TestASearchFindsAGroupBesideAnotherBacklog(t *testing.T) {
 			_, err := w.at(1, queue.Command{Kind: queue.KindSpill, Spill: spill}, 0)
 			require.NoError(t, err)
 		}
-		w.fill(2, 130, 32<<10, queue.Send{Group: "tenant"})
+		w.fill(2, 130, 32<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs})
 		require.Len(t, w.take(1, time.Hour), 10)
 		require.Len(t, w.take(1, time.Hour), 1)
 	})
@@ -346,8 +342,6 @@ func TestBodiesDoNotStopASearch(t *testing.T) {
 	for messages := 200; messages < 206; messages++ { // each number leaves another active segment
 		const limit, others = 1 << 20, 250 << 10
 		withMemory(t, limit, func(t *testing.T, w *shortage) {
-			w.server.ObserveLevel(feature.EvictedBodies)
-			time.Sleep(5 * time.Second)
 			w.server.budget.NewSource().Report(others, []queue.Holding{{Queue: 2, Account: "other", Memory: others}})
 			w.create(1, queue.Settings{FIFO: true})
 			require.Equal(t, messages, w.fill(1, messages, 28<<10, queue.Send{Group: "locked"}))
@@ -366,8 +360,6 @@ func TestWritesStayBoundedWhileASearchWaitsForMemory(t *testing.T) {
 	for _, size := range []int{1 << 10, 28 << 10} {
 		const limit, others, rounds, batch = 1 << 20, 450 << 10, 140, 8
 		withMemory(t, limit, func(t *testing.T, w *shortage) {
-			w.server.ObserveLevel(feature.EvictedBodies)
-			time.Sleep(5 * time.Second)
 			w.server.budget.NewSource().Report(others, []queue.Holding{{Queue: 2, Account: "other", Memory: others}})
 			w.create(1, queue.Settings{FIFO: true})
 			var written atomic.Int64
@@ -394,9 +386,11 @@ func TestWritesStayBoundedWhileASearchWaitsForMemory(t *testing.T) {
 func TestAFullQueueBecomesDeadLetters(t *testing.T) {
 	inShortage(t, func(t *testing.T, w *shortage) {
 		w.records.set("dead", deadQueue(2, 1, 1))
-		w.create(1, queue.Settings{Redrive: queue.Redrive{MaxReceives: 1, SourceARN: "arn:aws:sqs:r:1:q",
-			Target: queue.Target{Account: "1", Name: "dead"}}})
-		accepted := w.fill(1, 1000, 32<<10, queue.Send{Group: "tenant"})
+		w.create(1, queue.Settings{FIFO: true, HasSource: true, Redrive: queue.Redrive{MaxReceives: 1,
+			SourceARN: "arn:aws:sqs:r:1:q", Target: queue.Target{Account: "1", Name: "dead"}}})
+		accepted := w.fillMemory(1)
+		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+		accepted++
 		for range accepted / 4 {
 			w.take(1, 0)
 		}
@@ -406,7 +400,6 @@ func TestAFullQueueBecomesDeadLetters(t *testing.T) {
 	})
 }
 
-// Dead letters of tenants stay in memory. Their origin is small until they wait there.
 func TestDeadLettersWaitForAFullQueue(t *testing.T) {
 	inShortage(t, func(t *testing.T, w *shortage) {
 		for id, target := range map[uint64]string{1: "dead", 3: "other"} {
@@ -414,11 +407,12 @@ func TestDeadLettersWaitForAFullQueue(t *testing.T) {
 			w.create(id, queue.Settings{Redrive: queue.Redrive{MaxReceives: 1, SourceARN: "arn:aws:sqs:r:1:q",
 				Target: queue.Target{Account: "1", Name: target}}})
 		}
-		accepted := 0
-		for ; accepted < 500 && w.fill(1, 1, 64<<10, queue.Send{Group: "tenant"}) == 1; accepted++ {
-			w.take(1, 0)
-			w.take(1, 0)
-		}
+		const full, accepted = shortMemory + shortMemory/32, 5
+		memory := w.server.budget.NewSource()
+		memory.Report(full, []queue.Holding{{Queue: 2, Account: "1", Memory: full}})
+		require.Equal(t, accepted, w.fill(1, accepted, 1<<10, queue.Send{}))
+		w.take(1, 0)
+		w.take(1, 0)
 		w.requireContained()
 		require.Equal(t, 100, w.fill(3, 100, 10, queue.Send{}))
 		for range 10 {
@@ -429,9 +423,13 @@ func TestDeadLettersWaitForAFullQueue(t *testing.T) {
 		stats, _, err := w.server.slots[slot0].Stats(t.Context(), queue.PartitionID{Queue: 4})
 		require.NoError(t, err)
 		require.Equal(t, 100, stats.Visible, "the dead letters of another queue do not wait")
-		drained := w.drain(2)
+		waiting, _, err := w.server.slots[slot0].Stats(t.Context(), deadPartition)
+		require.NoError(t, err)
+		require.Zero(t, waiting.Visible)
+		memory.Report(0, nil)
+		w.server.CheckMemory()
 		time.Sleep(5 * time.Second)
-		require.Equal(t, accepted, drained+w.drain(2))
+		require.Equal(t, accepted, w.drain(2))
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/metadata"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -42,7 +41,7 @@ func (s *Server) capError(target storedReporter, request *backend.Execute, kind 
 		s.metrics.capRejections.Add(1)
 		return &rpc.RemoteError{Code: rpc.CodeThrottled, Message: reason}
 	}
-	if isMove || s.Level() < feature.FullSubscriptions {
+	if isMove {
 		return nil
 	}
 	// If the queue holds the undelivered messages of a topic's subscription, its size has a limit of its own.
@@ -55,9 +54,6 @@ func (s *Server) capError(target storedReporter, request *backend.Execute, kind 
 
 // StoredReport returns this host's report of stored bytes for the metadata service, or nil if none is needed.
 func (s *Server) StoredReport() *metadata.StoredReport {
-	if s.Level() < feature.Caps {
-		return nil
-	}
 	return s.caps.Report(s.catalogVersion.Load())
 }
 

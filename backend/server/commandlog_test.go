@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"testing"
 
@@ -19,14 +20,15 @@ func TestARequestIsFoundAtItsBackendHost(t *testing.T) {
 	host, log := nodetest.RealHost(t), &nodetest.Output{}
 	host.Log = slog.New(slog.NewTextHandler(log, nil))
 	w := newWorldOn(t, host, 4<<20, 20_000)
-	w.configure(1, false)
+	w.configureWithSource()
 	send := func(number byte, size int) error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		_, err := w.client.Do(ctx, backend.Call{Request: queue.RequestID{number}}, slot0, &queue.Command{Kind: queue.KindSend,
 			Partition: partition, SettingsVersion: 1,
-			Sends: []queue.Send{{MessageID: [16]byte{number}, Group: "tenant", // so it cannot spill at this level
-				Body: append([]byte("secret"), make([]byte, size)...)}}})
+			Sends: []queue.Send{{MessageID: [16]byte{number}, Group: "g", DedupID: fmt.Sprint(number),
+				DelayMs: queue.SourceWaitMs, // so it cannot spill
+				Body:    append([]byte("secret"), make([]byte, size)...)}}})
 		return err
 	}
 	require.NoError(t, send(1, 20_000))
@@ -42,5 +44,5 @@ func TestARequestIsFoundAtItsBackendHost(t *testing.T) {
 	require.Len(t, life, 1)
 	require.Equal(t, []any{history.Sent, queue.RequestID{1}}, []any{life[0].Kind, life[0].Request})
 	_, seq := life[0].Location()
-	require.EqualValues(t, 1, seq, "by which the console finds the message")
+	require.NotZero(t, seq, "by which the console finds the message")
 }

@@ -53,8 +53,7 @@ func (b *consumerReports) put(r *backend.ConsumersReport, now time.Time) {
 // list returns the consumers of one queue of a slot, or of backend.AllQueues.
 //
 // Not every backend.Consumer describes a consumer. If its field Deliveries is set, it counts the deliveries of a
-// topic's subscription instead. The list for all queues omits such entries, because they can be many, and because the
-// command-line tool of earlier releases cannot decode them.
+// topic's subscription instead. The list for all queues omits such entries, because they can be many.
 func (b *consumerReports) list(slot uint16, queue uint64, now time.Time) (found []backend.Consumer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,8 +10,7 @@
 //   - The budget (package backend/budget) gives each queue a fair share of the host's memory and disk. A cap is an
 //     operator's limit on the stored bytes of a queue or an account.
 //   - A long backlog is spilled to disk in segments of consecutive messages, and is reloaded when consumers need it.
-//   - The level is the cluster's protocol version. Each constant of package feature is the level that introduced a
-//     feature. So s.Level() < feature.X means that some hosts may not understand X yet, and it must not be used.
+//   - The level is the cluster's protocol version (package level). A host raises the slots that it leads to it.
 //   - A problem (package node/health) is a condition that the host reports to operators, in "chasqui status".
 //
 // Read server.go first, which has [Server] and registers the RPCs. execute.go is the path of a command from its RPC to

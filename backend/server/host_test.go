@@ -15,6 +15,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
@@ -80,6 +81,7 @@ func newUnplacedWorld(t *testing.T, host node.Host, id string, addresses map[str
 	limits.MaxStateBytes = stateBytes
 	limits.Replication.HostID, limits.Replication.HeartbeatTimeout = id, 50*time.Millisecond
 	server := New(host, rpcServer, groups, limits)
+	server.ObserveLevel(level.Newest)
 	host.Tasks.Go("serve", func(context.Context) {
 		if err := rpcServer.Serve(listener); err != nil {
 			t.Errorf("serve: %v", err)
@@ -187,6 +189,15 @@ func (w *world) configure(version uint64, fifo bool) {
 	w.t.Helper()
 	result := w.do(queue.Command{Kind: queue.KindConfigure, Partition: partition, Settings: &queue.Settings{
 		Account: "1", Name: "q", Partitions: 1, Version: version, FIFO: fifo, RetentionMs: 345_600_000,
+	}}, 0)
+	require.Equal(w.t, queue.OK, result.Code)
+}
+
+// configureWithSource creates a FIFO queue with a source. Messages that wait for the source stay in memory.
+func (w *world) configureWithSource() {
+	w.t.Helper()
+	result := w.do(queue.Command{Kind: queue.KindConfigure, Partition: partition, Settings: &queue.Settings{
+		Account: "1", Name: "q", Partitions: 1, Version: 1, FIFO: true, HasSource: true, RetentionMs: 345_600_000,
 	}}, 0)
 	require.Equal(w.t, queue.OK, result.Code)
 }

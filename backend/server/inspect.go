@@ -70,7 +70,7 @@ func (s *Server) lost(call *rpc.Call, q *backend.LostRequest) (*backend.LostResp
 		return nil, err
 	}
 	segments, err := target.LostSegments(call.Context(), q.Partition, q.Segment)
-	return &backend.LostResponse{Segments: segments}, lostError(target, err)
+	return &backend.LostResponse{Segments: segments}, remoteError(target, err)
 }
 
 func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUpResponse, error) {
@@ -82,17 +82,7 @@ func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUp
 		return nil, err
 	}
 	messages, refusal, err := target.GiveUp(call.Context(), q.Partition, q.Segment, call.Peer().ID)
-	return &backend.GiveUpResponse{Messages: messages, Refusal: refusal}, lostError(target, err)
-}
-
-// lostError converts an error about lost segments to an RPC error.
-func lostError(target *slot.Slot, err error) error {
-	// ErrTooEarly means that some hosts may still run a release without this feature. A retry would fail too, so report a
-	// bad request.
-	if errors.Is(err, slot.ErrTooEarly) {
-		return badRequest(err)
-	}
-	return remoteError(target, err)
+	return &backend.GiveUpResponse{Messages: messages, Refusal: refusal}, remoteError(target, err)
 }
 
 // capture takes the point-in-time view of a slot that a backup reads.

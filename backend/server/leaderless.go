@@ -10,7 +10,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/leaderless"
 	"chasqui/backend/queue"
-	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 )
@@ -132,14 +131,12 @@ func (s *Server) ensureMember(slot uint16, onlyIfPlaced bool) (*leaderless.Membe
 		return nil, nil
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
-		Self:         s.group.HostID,
-		Slot:         slot,
-		RecentBytes:  s.recentBytes(),
-		Mover:        s.mover,
-		Budget:       s.budget,
-		Full:         s.refusesAllLeaderless,
-		TimesDeletes: func() bool { return s.Level() >= feature.LateDeletes },
-		NonRaftLog:   s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
+		Self:        s.group.HostID,
+		Slot:        slot,
+		RecentBytes: s.recentBytes(),
+		Mover:       s.mover,
+		Budget:      s.budget,
+		NonRaftLog:  s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
 	})
 	if err != nil {
 		return nil, err
@@ -393,13 +390,7 @@ func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query
 	}
 	listed := &backend.ListResponse{Found: found, More: more, Sum: sum}
 	if member := s.leaderlessMembers()[number]; member != nil {
-		queues := member.List()
-		for i := range queues {
-			if s.Level() < feature.LeaderlessRetention {
-				queues[i].RetentionMs = 0 // callers of an older level do not expect it
-			}
-		}
-		listed.Found, listed.More = query.Include(queues, listed.Found, listed.More, &listed.Sum)
+		listed.Found, listed.More = query.Include(member.List(), listed.Found, listed.More, &listed.Sum)
 	}
 	s.addCaps(query, listed)
 	return listed, nil

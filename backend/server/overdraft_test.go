@@ -10,7 +10,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level"
 )
 
 // admit sends a message to queue 1.
@@ -24,7 +23,6 @@ func (w *shortage) admit(admission backend.Admission, bytes int) error {
 
 func TestAFullSubscriptionLeavesRoomAndHasABoundedOverdraft(t *testing.T) {
 	withCaps(t, catalog.Caps{Bytes: 100_000, QueueBytes: 5000}, func(t *testing.T, w *shortage) {
-		w.server.ObserveLevel(level.Newest)
 		w.do(queue.Command{Kind: queue.KindConfigure, Partition: partition, Settings: &queue.Settings{Version: 1,
 			Account: "1", Name: catalog.SubscriptionRecord("t", "s"), Partitions: 1, RetentionMs: queue.RetentionMsMax}}, 0)
 		w.create(2, queue.Settings{})

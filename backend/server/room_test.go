@@ -10,15 +10,7 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
-	"chasqui/node/level"
 )
-
-func upgrade(hosts ...*shortage) {
-	for _, w := range hosts {
-		w.server.ObserveLevel(level.Newest)
-	}
-	time.Sleep(5 * time.Second)
-}
 
 // leave lets other programs fill the disk until so many bytes are free.
 func (w *shortage) leave(bytes int64) {
@@ -26,7 +18,7 @@ func (w *shortage) leave(bytes int64) {
 	time.Sleep(4 * shortageInterval)
 }
 
-func TestSharesOfLargeDisksBeginWithTheLevel(t *testing.T) {
+func TestLargeDisksAreDividedIntoShares(t *testing.T) {
 	inCluster(t, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
 		w := hosts[0]
 		w.create(1, queue.Settings{})
@@ -36,13 +28,6 @@ func TestSharesOfLargeDisksBeginWithTheLevel(t *testing.T) {
 				[]queue.Holding{{Queue: 1, Stored: 500 << 30}, {Queue: 2, Stored: 20 << 30}})
 			hosts[i].leave(free)
 		}
-		require.Equal(t, 1, w.fill(1, 1, 10, queue.Send{}))
-		require.Regexp(t, "once the upgrade is complete. Largest queues: 1/q1 ", hosts[1].problem(health.LimitAhead))
-		for _, p := range hosts[1].server.Problems() {
-			require.False(t, p.Code.Unhealthy(), "%s would hold up the upgrade", p.Code)
-		}
-		upgrade(hosts...)
-		require.Empty(t, hosts[1].problem(health.LimitAhead))
 		require.Regexp(t, `Largest queues: 1/q1 \(\d+ MiB, its share is full\), 1/q2 \(\d+ MiB\)`,
 			hosts[1].problem(health.DiskLow))
 		require.Zero(t, w.fill(1, 1, 10, queue.Send{}))
@@ -62,7 +47,6 @@ func TestSharesOfLargeDisksBeginWithTheLevel(t *testing.T) {
 
 func TestAMigrationNeedsRoomOnEachDisk(t *testing.T) {
 	inCluster(t, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
-		upgrade(hosts...)
 		offer := func(id uint64, bytes int64) error {
 			_, err := hosts[0].try(queue.Command{Kind: queue.KindImport, Partition: queue.PartitionID{Queue: id},
 				Import: &queue.Import{Migration: id, Disk: bytes}}, 0)
@@ -90,7 +74,7 @@ func TestFIFOFindsAGroupAlthoughOtherQueuesFillTheMemory(t *testing.T) {
 
 // findAGroupBeside searches a FIFO queue while the deduplication IDs of another queue take so many bytes.
 func findAGroupBeside(t *testing.T, ids int64) {
-	withEvictions(t, func(t *testing.T, w *shortage) {
+	inShortage(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
 		require.Equal(t, 2500, w.flood(1, 2500, queue.Send{Group: "locked"}))
 		require.Equal(t, 1, w.fill(1, 1, 10, queue.Send{Group: "free"}))
@@ -110,7 +94,6 @@ func findAGroupBeside(t *testing.T, ids int64) {
 func TestWaitingMessagesTakeLittleMemoryHoweverMuchIsFree(t *testing.T) {
 	for _, limit := range []int64{8 << 30, 0} {
 		withMemory(t, limit, func(t *testing.T, w *shortage) {
-			upgrade(w)
 			usedMiB := func() int64 {
 				time.Sleep(5 * time.Second)
 				w.server.CheckMemory()

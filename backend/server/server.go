@@ -16,7 +16,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/meter"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
@@ -138,9 +137,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	// The journal's warnings about disk space name the largest queues.
 	replicas.SetSpaceDetails(func() string { return s.describeLargestQueues(budget.OnDisk) })
 	// The journal tells the budget how much disk space there is for messages.
-	replicas.WatchSpace(func(space replication.Space) {
-		s.budget.SetDisk(budget.Disk{Headroom: space.Headroom, Divided: s.Level() >= feature.DiskShares})
-	})
+	replicas.WatchSpace(func(space replication.Space) { s.budget.SetHeadroom(space.Headroom) })
 	s.registerLeaderless(server)
 	return s
 }
@@ -207,9 +204,6 @@ func (s *Server) Status() []replication.Status {
 	slots := slices.DeleteFunc(s.replicas.Replicas(), func(r replication.Status) bool { return !IsSlot(r.Group) })
 	for i := range slots {
 		slots[i].Group -= firstGroup
-		if s.Level() < feature.LastTerms {
-			slots[i].LastTerm = 0 // an older metadata service does not know the field
-		}
 	}
 	return slots
 }
@@ -334,5 +328,5 @@ func (s *Server) history(call *rpc.Call) {
 	if slot == nil {
 		return
 	}
-	call.Reply(history.Encode(slot.History(request.Partition, request.MessageID), request.WithLocation))
+	call.Reply(history.Encode(slot.History(request.Partition, request.MessageID)))
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -241,13 +242,15 @@ func TestACaptureThatIsGoneIsNotAwaited(t *testing.T) {
 // TestAFullHostRefusesSendsOnly fills the memory and makes room again.
 func TestAFullHostRefusesSendsOnly(t *testing.T) {
 	w := newWorld(t)
-	w.configure(1, false)
+	w.configureWithSource()
+	sent := 0
 	send := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
+		sent++
+		waiter := queue.Send{Body: make([]byte, 128<<10), Group: "g", DedupID: fmt.Sprint(sent), DelayMs: queue.SourceWaitMs}
 		_, err := w.client.Do(ctx, backend.Call{}, slot0, &queue.Command{Kind: queue.KindSend, Partition: partition,
-			SettingsVersion: 1,
-			Sends:           []queue.Send{{Body: make([]byte, 128<<10), Group: "tenant"}}}) // which stays in memory
+			SettingsVersion: 1, Sends: []queue.Send{waiter}})
 		return err
 	}
 	var refused error
@@ -256,12 +259,13 @@ func TestAFullHostRefusesSendsOnly(t *testing.T) {
 	problems := w.host.Problems.Problems()
 	require.Len(t, problems, 1)
 	require.Equal(t, health.MemoryFull, problems[0].Code)
+	moved := []queue.Moved{{Number: 1, Send: queue.Send{Group: "moved"}}}
 	move := func(origin queue.PartitionID) error {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		_, err := w.client.Do(ctx, backend.Call{}, slot0, &queue.Command{Kind: queue.KindTransfer, Partition: partition,
 			SettingsVersion: 1,
-			Transfer:        &queue.Transfer{Origin: origin, Messages: []queue.Moved{{Number: 1}}}})
+			Transfer:        &queue.Transfer{Origin: origin, Messages: moved}})
 		return err
 	}
 	require.NoError(t, move(queue.PartitionID{Queue: 99}), "it has its room in another queue")

@@ -11,7 +11,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/slot"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -49,8 +48,7 @@ func (s *Server) reportShortages(ctx context.Context) {
 		s.warnOfDiskShares(&report)
 		shortage := s.shortageOf(&report)
 		isShort := shortage.IsShortOfMemory() || shortage.Disk != nil
-		hasNews := isShort || wasShort
-		if !hasNews || s.Level() < feature.Shortages {
+		if !isShort && !wasShort {
 			continue
 		}
 		wasShort = isShort
@@ -74,9 +72,6 @@ func (s *Server) shortageOf(r *budget.Report) *backend.Shortage {
 	shortage := &backend.Shortage{Host: s.group.HostID, Limit: r.Limit, Used: r.Used}
 	for _, id := range slices.Sorted(maps.Keys(r.Full)) {
 		shortage.Full = append(shortage.Full, backend.FullQueue{Queue: id, Held: r.Full[id]})
-	}
-	if s.Level() < feature.DiskShares {
-		return shortage
 	}
 	// While a partition is migrating to this host, the leader needs to know its disk space even without a shortage.
 	if len(r.Near) > 0 || slices.ContainsFunc(s.allSlots(), (*slot.Slot).IsImporting) {
@@ -144,11 +139,4 @@ func (s *Server) updatePeerReports(report *backend.Shortage) {
 		peers[host] = h.Report
 	}
 	s.budget.SetPeers(peers)
-}
-
-// refusesAllLeaderless reports whether this host asks its peers to reject all sends to leaderless queues, because it
-// uses more than 100 % of its memory limit. This is a fallback for old levels: from feature.Shortages on, the host's
-// reports name the queues to limit.
-func (s *Server) refusesAllLeaderless() bool {
-	return s.Level() >= feature.HostFull && s.Level() < feature.Shortages && s.budget.Load().Above(100)
 }

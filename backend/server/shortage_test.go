@@ -13,7 +13,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -49,7 +48,6 @@ func inSkewedCluster(t *testing.T, ahead time.Duration, limits []int64, test fun
 			hosts = append(hosts, w)
 		}
 		for _, w := range hosts {
-			w.server.ObserveLevel(feature.Shortages)
 			require.NoError(t, w.server.Ensure([]Placement{placed}))
 			w.server.tasks.Go("heartbeats", func(ctx context.Context) {
 				for node.Wait(ctx, w.host.Clock, time.Second/2) == nil {
@@ -177,7 +175,9 @@ func TestLowDisksOfAMajorityStopOnlyTheLargestQueue(t *testing.T) {
 	inCluster(t, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
 		w := hosts[0]
 		w.create(1, queue.Settings{})
-		w.server.budget.NewSource().Report(0, []queue.Holding{{Queue: 1, Stored: budget.DiskBytesMin}})
+		for _, h := range hosts {
+			h.server.budget.NewSource().Report(0, []queue.Holding{{Queue: 1, Stored: budget.DiskBytesMin}})
+		}
 		for i, follower := range hosts[1:] {
 			follower.disk.SetCapacity(follower.disk.Used() + follower.server.replicas.Space().Needed*3/2)
 			time.Sleep(3 * time.Second)

@@ -16,7 +16,6 @@ import (
 func TestProducersDoNotOutrunTheReloadsOfASplit(t *testing.T) {
 	const backlog, producers, sendsMax, bodyBytes = 128, 16, 8, 256 << 10
 	withMemory(t, 0, func(t *testing.T, w *shortage) {
-		upgrade(w)
 		id := queue.PartitionID{Queue: 1}
 		settings := w.create(id.Queue, queue.Settings{FIFO: true})
 		layout := queue.Layout{Partitions: 2, SplitFrom: []uint16{0}}

@@ -11,7 +11,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 )
 
@@ -108,26 +107,17 @@ func (s *Server) describeMemory(effect string) string {
 func (s *Server) warnOfDiskShares(report *budget.Report) {
 	const subject = "the largest queues"
 	s.queuesNearDiskShare.Store(int64(len(report.Near)))
-	code := health.DiskLow
-	effect := "reject sends when their share is full"
-	if s.Level() < feature.DiskShares {
-		// An upgrade from a release without shares is in progress. A warning would hold it up, so report only a notice.
-		code = health.LimitAhead
-		effect = "will " + effect + " once the upgrade is complete"
-	} else {
-		s.host.Problems.Clear(health.LimitAhead, subject)
-	}
 	if s.replicas.Space().State != replication.SpaceFine || len(report.Near) == 0 {
-		s.host.Problems.Clear(code, subject)
+		s.host.Problems.Clear(health.DiskLow, subject)
 		return
 	}
 	percent := int64(0)
 	for _, share := range report.Near {
 		percent = max(percent, share.Held*100/max(1, share.Max))
 	}
-	s.host.Problems.Set(code, subject, fmt.Sprintf("the disk has space for %d MiB of messages, "+
-		"and a queue uses %d %% of its share. Queues %s%s", report.Headroom>>20, percent, effect,
-		s.describeLargestQueues(budget.OnDisk)))
+	s.host.Problems.Set(health.DiskLow, subject, fmt.Sprintf("the disk has space for %d MiB of messages, "+
+		"and a queue uses %d %% of its share. Queues reject sends when their share is full%s",
+		report.Headroom>>20, percent, s.describeLargestQueues(budget.OnDisk)))
 }
 
 // describeLargestQueues returns sentences that continue the text of a problem about the resource r. They name the

@@ -26,8 +26,7 @@ import (
 // signs separate the entries, and colons the fields of an entry. IDs are hexadecimal, and booleans are 0 or 1. In names
 // that clients choose, every byte except letters, digits, '.', '_' and '-' is written as %XX.
 //
-// Hosts at protocol level 5 write the same format without the names of the fields. So existing fields must keep their
-// order, and new fields come last.
+// The simulator compares the lines of two releases. So existing fields must keep their order, and new fields come last.
 func ApplyLog(log *slog.Logger, group string) func(index uint64, nowMs int64, operations [][]byte, results []any) {
 	return func(index uint64, nowMs int64, operations [][]byte, results []any) {
 		var text appliedText

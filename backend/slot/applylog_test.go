@@ -14,8 +14,7 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// TestApplyLogSaysWhatWasDone pins the lines for each kind of command, without the names of fields: hosts of level 5
-// write them so, and the simulator compares what hosts write.
+// TestApplyLogSaysWhatWasDone pins the lines for each kind of command, without the names of fields.
 func TestApplyLogSaysWhatWasDone(t *testing.T) {
 	var out bytes.Buffer
 	var named string // the latest commands with the names

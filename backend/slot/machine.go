@@ -179,5 +179,4 @@ func (m *machine) SetLevel(level int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.SetLevel(level)
-	signal(m.backlog.spillWake) // spilling may have waited for this level
 }

@@ -11,7 +11,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 )
 
@@ -314,12 +313,8 @@ func (s *Slot) copyWhileServing(ctx context.Context, out *outgoingMigration, sen
 // asks with an Import that has no data, but says how much memory is needed.
 func (s *Slot) checkTargetMemory(ctx context.Context, out *outgoingMigration) error {
 	s.mu.Lock()
-	level := s.state.Level
 	resident := s.state.ResidentTotals(out.Partition)
 	s.mu.Unlock()
-	if level < feature.Shortages {
-		return nil // older releases do not understand the question
-	}
 	return s.sendImport(ctx, out, queue.Import{Migration: out.Number, Memory: resident.Memory})
 }
 

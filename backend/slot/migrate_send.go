@@ -11,7 +11,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 )
 
@@ -43,7 +42,7 @@ func (s *Slot) sendSegments(ctx context.Context, out *outgoingMigration, segment
 	// Once the partition is frozen, the commands no longer ask. By then the new slot has admitted the partition. And a
 	// frozen partition is unavailable to clients, so it must not wait for disk space.
 	s.mu.Lock()
-	reservesSpace := s.state.Level >= feature.DiskShares && s.migrantState(out.Migration) == notFrozen
+	reservesSpace := s.migrantState(out.Migration) == notFrozen
 	s.mu.Unlock()
 
 	bytesLeft := totalBytes

@@ -59,7 +59,6 @@ func TestTheCatalogDecidesOnUnconfirmedPartitions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := startAlone(t)
-				time.Sleep(time.Minute) // the level rises
 				require.Equal(t, queue.OK, s.do(t, configure(&old)).Code)
 				require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSkip}).Code)
 				test(t, s)
@@ -156,7 +155,6 @@ func (fullSlot) Do(_ context.Context, _ uint16, c *queue.Command) (*queue.Result
 func TestAPartitionServesIfTheOtherSlotHasNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startAlone(t)
-		time.Sleep(time.Minute) // the level rises
 		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
 		s.migrator = locator{Migrator: fullSlot{}, where: backend.Location{Configure: &configure}}
@@ -177,7 +175,6 @@ func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 	for _, slowFor := range []time.Duration{20 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := startAlone(t)
-			time.Sleep(time.Minute) // the level rises
 			s.migrator = locator{Migrator: willingSlot{}, where: backend.Location{Configure: &queue.Command{
 				Kind: queue.KindConfigure, Partition: partition,
 				Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}}}
@@ -206,7 +203,6 @@ func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.
 	synctest.Test(t, func(t *testing.T) {
 		s := startLimited(t, nil, 8<<30)
 		s.limits.ResidentMax = math.MaxInt32
-		time.Sleep(time.Minute) // the level rises
 		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
 		s.migrator = locator{Migrator: willingSlot{}, where: backend.Location{Configure: &configure}}

@@ -13,7 +13,6 @@ import (
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // A move takes a message to another queue: to its dead-letter queue, or to the target of a move task (a redrive). The
@@ -290,16 +289,9 @@ func (m *mover) reportMissingTarget(move *queue.PendingMove) {
 			"or change the RedrivePolicy", source.Account, source.Name, move.Target.Name))
 }
 
-// warnOperators shows operators a warning about subject for the duration keep. It does nothing while some hosts may run
-// a release that does not know such warnings.
+// warnOperators shows operators a warning about subject for the duration keep.
 func (m *mover) warnOperators(keep time.Duration, subject, text string) {
-	s := m.slot
-	s.mu.Lock()
-	supported := s.state.Level >= feature.HealthNotices
-	s.mu.Unlock()
-	if supported {
-		s.host.Problems.NoteFor(keep, health.DeliveryWaits, subject, text)
-	}
+	m.slot.host.Problems.NoteFor(keep, health.DeliveryWaits, subject, text)
 }
 
 const (

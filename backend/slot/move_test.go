@@ -12,7 +12,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/replication"
 )
 
@@ -30,7 +30,7 @@ func TestConsumersDoNotSpinWhenTheDeadLetterQueueIsGone(t *testing.T) {
 		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: time.Hour.Milliseconds(),
 			Redrive: queue.Redrive{Target: queue.Target{Account: "1", Name: "dead"}, MaxReceives: 1,
 				SourceARN: "arn:aws:sqs:us-east-1:1:q"}}
-		(*machine)(s).SetLevel(feature.HealthNotices)
+		(*machine)(s).SetLevel(level.Newest)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
 			Sends: []queue.Send{{Body: []byte("a")}}}).Code)
@@ -75,7 +75,7 @@ func TestAMoveThatWaitsIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := new(closed)
 		s := startWith(t, target)
-		(*machine)(s).SetLevel(feature.HealthNotices)
+		(*machine)(s).SetLevel(level.Newest)
 		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
@@ -123,7 +123,7 @@ func TestAFinishedMoveIsNotTransferredAgain(t *testing.T) {
 func TestAMoveTaskThatHasFailedIsAProblemUntilTheNextOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startWith(t, nowhere{})
-		(*machine)(s).SetLevel(feature.HealthNotices)
+		(*machine)(s).SetLevel(level.Newest)
 		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,

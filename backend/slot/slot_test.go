@@ -44,7 +44,7 @@ func startLimited(t *testing.T, target Mover, memory int64) *Slot {
 	config := replication.DefaultConfig()
 	config.GroupID, config.Name, config.HostID, config.Members = 1, "slot-0", "backend-1",
 		[]replication.Member{{ID: "backend-1"}}
-	config.Level = func() int { return level.Newest }
+	config.InitialLevel = func() int { return level.Newest }
 	limits := Backlog{ResidentMax: 40, SegmentMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20,
 		Budget: budget.New(memory)}
 	s, err := Start(host, groups, 0, config, target, nil, limits)
@@ -200,7 +200,6 @@ func TestASplitWakesTheLongPollsOfTheParent(t *testing.T) {
 func TestARestoredMessageOfALogWakesTheLongPollOfAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, group := startAlone(t), queue.PartitionID{Queue: 2}
-		time.Sleep(time.Minute) // the level rises
 		settings := queue.Settings{Name: "log", Version: 1, RetentionMs: 60_000,
 			Log: queue.LogSettings{Queue: partition.Queue, RetentionMs: 60_000}}
 		configure := queue.Command{Kind: queue.KindConfigure, Settings: &settings}
@@ -278,5 +277,6 @@ func TestANewLeaderTakesAnyAttemptForARepeatUntilItHasAppliedEarlierEntries(t *t
 	require.Eventually(t, s.replica.IsLeader, time.Minute, time.Millisecond)
 	require.Equal(t, MaybeMessages, s.PredictReceive(receive))
 	held.Store(false)
+	s.do(t, queue.Command{Kind: queue.KindExpire}) // an entry of its own term
 	require.Eventually(t, func() bool { return s.PredictReceive(receive) == NoMessage }, time.Minute, time.Millisecond)
 }

@@ -23,7 +23,6 @@ func TestADamagedBodyComesFromAnotherHost(t *testing.T) {
 	t.Parallel()
 	slots, disks := startThree(t)
 	at := leaderOf(t, slots)
-	awaitLevel(t, slots)
 	slots[at].fillUp(t, 8)
 	slots[at].evictEight(t)
 	segment := storedSegments(t, slots, slots[at])[0]
@@ -34,7 +33,6 @@ func TestADamagedBodyComesFromAnotherHost(t *testing.T) {
 func TestConsumersWaitForABodyThatNoHostCanRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startAlone(t)
-		time.Sleep(time.Minute) // the level rises
 		s.fillUp(t, 8)
 		s.evictEight(t)
 		synctest.Wait()

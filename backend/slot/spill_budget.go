@@ -9,7 +9,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // The host's budget (package budget) gives each queue a share of the memory. The shares change with the load of all
@@ -53,7 +52,7 @@ func (s *Slot) FollowBudget() (reloadsWait bool) {
 	}
 
 	var lockedGroups, inFlightLimit string
-	if isLeader && s.state.Level >= feature.HealthNotices {
+	if isLeader {
 		lockedGroups = s.checkLockedWindows()
 		inFlightLimit = s.describeInFlightLimit(nowMs)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
-	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 )
 
@@ -30,7 +29,7 @@ func TestAPurgeFreesAShortDiskAlthoughQueuesShareFiles(t *testing.T) {
 		s.doAt(t, other, queue.Command{Kind: queue.KindPurge, SettingsVersion: 1})
 		time.Sleep(2 * sweepInterval)
 		require.Greater(t, s.store.Wasted(), int64(1<<20), "a disk with room is spared the writes")
-		s.limits.Budget.SetDisk(budget.Disk{})
+		s.limits.Budget.SetHeadroom(0)
 		time.Sleep(sweepInterval + time.Second)
 		require.Less(t, s.store.Wasted(), s.limits.FileBytes/8)
 		s.receiveAll(t, rounds*each)
@@ -91,7 +90,6 @@ func (m *measuringSlot) Do(_ context.Context, _ uint16, c *queue.Command) (*queu
 func TestAMigrationAsksForTheRoomOfItsSegments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, target := startAlone(t), &measuringSlot{}
-		time.Sleep(time.Minute) // the level rises
 		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
 		s.migrator = locator{Migrator: target, where: backend.Location{Configure: &configure}}

@@ -12,7 +12,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -71,17 +70,10 @@ type damagedCopy struct {
 	state   copyState
 }
 
-// supportsDamagedCopies reports whether all members run a release that responds to queries for damaged copies.
-func (s *Slot) supportsDamagedCopies() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.Level >= feature.GiveUpSegments
-}
-
-// combine queries all members concurrently, including this one. It returns the records (the encoded bytes) of a segment
-// as soon as one copy, or a combination of the copies so far, has the right checksum. The error is a *damagedSegment,
-// unless ctx has ended or a member's disk hangs.
-func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, error) {
+// fetchSegment queries all members concurrently, including this one. It returns the records (the encoded bytes) of a
+// segment as soon as one copy, or a combination of the copies so far, has the right checksum. The error is a
+// *damagedSegment, unless ctx has ended or a member's disk hangs.
+func (s *Slot) fetchSegment(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members := s.members()

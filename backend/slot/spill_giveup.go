@@ -21,9 +21,6 @@ import (
 //   - it has not had an intact copy since its process started. If it has, its Raft log may still have the messages, or
 //     a restart may make the file readable again.
 
-// ErrTooEarly means that some hosts may still run a release that can neither list lost segments nor give them up.
-var ErrTooEarly = errors.New("lost messages can be inspected only when all hosts run this version")
-
 // LostSegments lists the lost segments of a partition, up to backend.LostMax of them. A segment is lost if no member
 // has an intact copy. A segment that the members can still supply is repaired, and is not listed.
 //
@@ -32,9 +29,6 @@ var ErrTooEarly = errors.New("lost messages can be inspected only when all hosts
 func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return nil, err
-	}
-	if !s.supportsDamagedCopies() {
-		return nil, ErrTooEarly
 	}
 	s.mu.Lock()
 	salvage, ok := s.state.Salvage(id) // a copy of the partition, with which damaged segments can be decoded
@@ -139,9 +133,6 @@ func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	operator string) (messages int, refusal string, err error) {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return 0, "", err
-	}
-	if !s.supportsDamagedCopies() {
-		return 0, "", ErrTooEarly
 	}
 	unreadable := s.unreadableSegments(id, number)
 	if len(unreadable) == 0 {

@@ -41,14 +41,6 @@ func rotSegment(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Segment, a
 	}
 }
 
-// awaitLevel waits until all hosts know that they can ask one another for what is left of a segment.
-func awaitLevel(t *testing.T, slots []*Slot) {
-	t.Helper()
-	for _, s := range slots {
-		require.Eventually(t, s.supportsDamagedCopies, time.Minute, 10*time.Millisecond)
-	}
-}
-
 // storedSegments returns the segments of the leader once all hosts have stored them.
 func storedSegments(t *testing.T, slots []*Slot, leader *Slot) []queue.Segment {
 	t.Helper()
@@ -85,7 +77,6 @@ func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300
 	fill(t, slots, leader, messages)
-	awaitLevel(t, slots)
 	for _, run := range storedSegments(t, slots, leader) {
 		for i := range slots {
 			rotSegment(t, slots[i], disks[i], &run, (i+1)*run.Size/4)
@@ -105,7 +96,6 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300
 	fill(t, slots, leader, messages)
-	awaitLevel(t, slots)
 	runs := storedSegments(t, slots, leader)
 	damaged := []queue.Segment{runs[0], runs[5]}
 	for i, s := range slots {
@@ -129,7 +119,6 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	slots, stop := startOn(t, disks)
 	at := leaderOf(t, slots)
 	leader = slots[at]
-	awaitLevel(t, slots)
 	number := damaged[0].ID.Number
 	lost, err := leader.LostSegments(t.Context(), partition, number)
 	require.NoError(t, err)

@@ -48,7 +48,7 @@ func (s *Slot) allowIncompleteInstall(ctx context.Context, sender replicas.Membe
 }
 
 // isVoter reports whether this replica is a voter. Its own Raft configuration may not show its promotion yet, so the
-// leader is asked too. A leader with an older release responds with an error.
+// leader is asked too.
 func (s *Slot) isVoter(ctx context.Context, leader replicas.MemberName) (bool, error) {
 	if members := s.replica.Configuration(); members.Votes(s.replica.Name()) {
 		return true, nil

@@ -25,7 +25,6 @@ func TestLostSegmentsStopNoOtherQueue(t *testing.T) {
 	slots, stop := startOn(t, disks, noTrailingLog)
 	at := leaderOf(t, slots)
 	leader, behind, third := slots[at], (at+1)%3, (at+2)%3
-	awaitLevel(t, slots)
 	settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: 3600_000}
 	leader.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings})
 	sent := uint64(0)

@@ -24,15 +24,13 @@ import (
 //	length  query                                  response
 //	0       []                                     the names of the voters, one per line (spill_incomplete.go)
 //	1       [[queue, partition, number, sum, ...]] an index that the leader has applied, and one byte for each segment:
-//	                                               1 if the leader has dropped it (spill_dropped.go). Older releases
-//	                                               reject this query
+//	                                               1 if the leader has dropped it (spill_dropped.go).
 //	3       [queue, partition, position]           the index of the newest snapshot, and the next segments of the state
 //	                                               as [[queue, partition, number, size, sum, position], ...]
 //	4       [queue, partition, number, sum]        the segment's records (its encoded bytes), or nothing if the state
 //	                                               does not have the segment
-//	5       [queue, partition, number, sum, true]  a sentence that says why the replica may still have an intact copy,
-//	                                               or ""; and the bytes that it can read, which may be wrong
-//	                                               (spill_damaged.go). Needs feature.GiveUpSegments
+//	5       [queue, partition, number, sum, true]  whether the replica may still get an intact copy (spill_status.go),
+//	                                               and the bytes that it can read, which may be wrong (spill_damaged.go)
 //
 // sum is the checksum of the records. position is a cursor for paging, and is valid only at the replica that issued it.
 
@@ -193,31 +191,6 @@ func decodeSegments(response []byte) (index uint64, segments []queue.Segment, er
 		segment.Position = r.Int64()
 	}
 	return index, segments, r.Finish()
-}
-
-// fetchSegment gets the verified records of a segment from the other members. If their releases allow it, it also asks
-// for damaged copies, which may add up to an intact one (spill_damaged.go). The error wraps segmentstore.ErrMissing if
-// no member that responds has the records.
-func (s *Slot) fetchSegment(ctx context.Context, segment *queue.Segment) ([]byte, error) {
-	if s.supportsDamagedCopies() {
-		return s.combine(ctx, segment)
-	}
-
-	// Some member may run an older release, which can only send intact copies.
-	var failures error
-	for _, peer := range s.members() {
-		if peer == s.replica.Name() {
-			continue
-		}
-		records, err := s.queryRecords(ctx, peer, segment)
-		if records != nil {
-			s.noteFetched(segment, peer)
-			return records, nil
-		}
-		failures = errors.Join(failures, err)
-	}
-	return nil, fmt.Errorf("segment %d of %s is not on any reachable host: %w", segment.ID.Number, segment.ID.Partition,
-		errors.Join(segmentstore.ErrMissing, failures))
 }
 
 // members returns the names of all replicas of the slot, including this one.

@@ -38,7 +38,7 @@ func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Co
 	t.Helper()
 	addresses := map[string]string{}
 	config := replication.DefaultConfig()
-	config.GroupID, config.Name, config.Level = 1, "slot-0", func() int { return level.Newest }
+	config.GroupID, config.Name, config.InitialLevel = 1, "slot-0", func() int { return level.Newest }
 	var begin []func()
 	for i := range disks {
 		id := fmt.Sprintf("backend-%d", i)

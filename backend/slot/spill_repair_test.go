@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
@@ -98,7 +97,7 @@ func TestAShortDiskKeepsAFileWithoutATableUnlessPeersGiveItsSegments(t *testing.
 		slots, _ = startOn(t, disks)
 		hurt := slots[at]
 		require.Eventually(t, hurt.repaired.Load, time.Minute, time.Millisecond)
-		hurt.limits.Budget.SetDisk(budget.Disk{})
+		hurt.limits.Budget.SetHeadroom(0)
 		hurt.repackFile()
 		require.Equal(t, hosts == 1, slices.Contains(hurt.filesOf(t, ".runs"), file), "%d hosts", hosts)
 	}
@@ -111,7 +110,6 @@ func leaveBehind(t *testing.T, meanwhile func(leader *Slot)) (disks []*memdisk.D
 	slots, stop := startOn(t, disks, noTrailingLog)
 	leader = leaderOf(t, slots)
 	behind = (leader + 1) % 3
-	awaitLevel(t, slots)
 	fill(t, slots, slots[leader], 400)
 	require.NoError(t, slots[behind].replica.Snapshot())
 	stop[behind]()
