@@ -10,11 +10,10 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // A segment that no host can read must not cost the backup of all other messages. The backup leaves it out, and names
-// the gap (feature.BackupGaps).
+// the gap.
 
 // Gap says how many messages of a queue a backup lacks.
 type Gap struct {
@@ -47,9 +46,6 @@ var errDoubtfulGap = errors.New("some messages are damaged or missing on all rea
 // readPart returns a part of a captured partition, without the messages that no host can read.
 func (t *taking) readPart(ctx context.Context, slot uint16, id queue.PartitionID,
 	from queue.CaptureCursor) (*queue.CapturedPart, error) {
-	if t.level < feature.BackupGaps {
-		return t.readCapture(ctx, slot, id, from)
-	}
 	for until := t.Host.Clock.Now().Add(doubtPatience); ; {
 		limited, cancel := context.WithTimeout(ctx, silenceMax)
 		part, err := t.Slots.ReadIntact(limited, slot, t.id, id, from)
@@ -70,7 +66,7 @@ func (t *taking) noteGap(id queue.PartitionID, messages int) {
 	m, name := &t.manifest, shown(t.byID[id.Queue])
 	at, found := slices.BinarySearchFunc(m.Gaps, name, func(g Gap, name string) int { return cmp.Compare(g.Queue, name) })
 	if !found {
-		m.Format, m.Gaps = formatWithGaps, slices.Insert(m.Gaps, at, Gap{Queue: name})
+		m.Gaps = slices.Insert(m.Gaps, at, Gap{Queue: name})
 	}
 	m.Gaps[at].Messages += messages
 }

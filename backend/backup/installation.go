@@ -12,7 +12,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/rpc"
 )
 
@@ -48,13 +48,14 @@ type Installation struct {
 
 // check returns an error if the installation cannot be backed up or restored, and otherwise its level and the shards
 // that have its queues: 0 alone if there are none.
-func (in *Installation) check(ctx context.Context) (level int, shards []int, err error) {
+func (in *Installation) check(ctx context.Context) (clusterLevel int, shards []int, err error) {
 	topology, err := in.Catalog.CurrentTopology(ctx)
+	oldest := level.Supported().Oldest
 	switch {
 	case err != nil:
 		return 0, nil, err
-	case topology.Level < feature.PauseMoves: // an obsolete level rises at once
-		return 0, nil, fmt.Errorf("%w: the metadata hosts have just started", metadata.ErrUnavailable)
+	case topology.Level < oldest: // the hosts have just opened old data, or created the cluster
+		return 0, nil, fmt.Errorf("%w: the cluster's level has not yet risen to %d", metadata.ErrUnavailable, oldest)
 	case len(topology.ShardVersions) == 0:
 		return topology.Level, []int{0}, nil
 	}
@@ -139,7 +140,8 @@ func isRefusal(err error) bool {
 			return true
 		}
 	}
-	return needsLevel(err) || isForbidden(err)
+	_, needsLevel := errors.AsType[*metadata.LevelError](err)
+	return needsLevel || isForbidden(err)
 }
 
 // isForbidden reports whether a host has refused a call because the caller's key lacks the right.
@@ -178,17 +180,13 @@ func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
 	})
 }
 
-// fingerprints identifies the keys that a backup needs. It returns nil if the catalog cannot record them.
+// fingerprints identifies the keys that a backup needs. It returns nil if they are unknown, or if there are none.
 func (in *Installation) fingerprints(ctx context.Context, m *Manifest) ([]byte, error) {
 	if in.Fingerprints == nil || m.Signature == "" {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	topology, err := in.Catalog.Topology(ctx)
-	if err != nil || topology.Level < feature.BackupFingerprints {
-		return nil, err
-	}
 	return in.Fingerprints(ctx, m.ID, func(key []byte) bool {
 		_, err := signer([][]byte{key}, m)
 		return err == nil

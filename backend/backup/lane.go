@@ -8,7 +8,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // restoreSlots moves the messages of all files into their queues.
@@ -187,9 +186,6 @@ func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Q
 	// The slot finds the next time of a schedule that has the longest delay.
 	if (moved.Schedule == "" || moved.DelayMs != queue.LongDelayMsMax) && !waitsForSource(to, &moved) {
 		m.Moved.DelayMs = max(0, l.backup.dueOf(&moved).Sub(l.Host.Clock.Now()).Milliseconds())
-	}
-	if l.level < feature.LongDelays { // the restore has waited instead
-		m.Moved.DelayMs = 0
 	}
 	if !to.HasLeader() { // leaderless queues need consecutive numbers in each slot
 		present := l.fillable(to)

@@ -11,7 +11,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Each partition of a log has its own file, with the messages that the log retains. Its readers, which are the consumer
@@ -49,24 +48,11 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 	return err
 }
 
-const (
-	// logParts is the minimum number of parts into which a log's retention is divided. Only whole parts are removed.
-	logParts = 64
-	// logKeepsMax is the longest retention that a log can have.
-	logKeepsMax = 365 * 24 * time.Hour
-)
-
 // prolong extends the retention of a log by the age of the backup, because its messages keep their times. An extension
 // that the saved log has from an earlier restore stays.
 func (r *restoring) prolong(saved, restored *catalog.Queue) {
-	declared := declaredRetention(saved)
-	extension := max(0, r.Host.Clock.Now().Sub(r.backup.Captured)) + logKeeps(saved) - declared
-	switch {
-	case r.level >= feature.RetentionExtensions:
-		restored.ImportDurationMs = extension.Milliseconds()
-	case extension > declared/logParts:
-		restored.Attributes.RetentionPeriod = int(min(declared+extension, logKeepsMax) / time.Second)
-	}
+	extension := max(0, r.Host.Clock.Now().Sub(r.backup.Captured)) + logKeeps(saved) - declaredRetention(saved)
+	restored.ImportDurationMs = extension.Milliseconds()
 }
 
 func declaredRetention(log *catalog.Queue) time.Duration {

@@ -15,13 +15,11 @@ import (
 const (
 	// ManifestName is the file that makes a folder a backup.
 	ManifestName = "manifest.json"
-	// format is the newest version of the files. Earlier levels get the earlier ones: the second has no identities
-	// and no signature, and the first has neither logs nor queues without a leader.
-	// The third has no gaps. A backup without gaps still gets it, so that earlier releases can restore the backup.
-	// The fifth has a keyring, and only backups with one get it.
-	format            = formatWithKeyring
-	formatWithGaps    = 4
-	formatWithKeyring = 5
+	// format is the newest version of the files. Format 2 added logs and leaderless queues, 3 identities and the
+	// signature, 4 gaps, and 5 the keyring. Only backups with a keyring get format 5, which level 12 cannot read.
+	format               = formatWithKeyring
+	formatWithoutKeyring = 4
+	formatWithKeyring    = 5
 	// manifestBytesMax bounds the manifest.
 	manifestBytesMax = 1 << 30
 )
@@ -34,8 +32,8 @@ type Manifest struct {
 	// Every message that was acknowledged before Began and not deleted before Captured is in the backup.
 	Began    time.Time `json:"began"`
 	Captured time.Time `json:"captured"`
-	// Ready is when short delays and deduplication intervals have ended. Earlier versions wait for it, because they do not
-	// restore short delays.
+	// Ready is when short delays and deduplication intervals have ended. A restore does not need it, but the signatures
+	// of existing backups cover it.
 	Ready    time.Time `json:"ready"`
 	Queues   int       `json:"queues"`
 	Messages int64     `json:"messages"`

@@ -8,9 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-
-	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Search finds the backup to restore from a place.
@@ -32,11 +29,7 @@ func (in *Installation) Find(ctx context.Context, place Place, again bool) (Stor
 		return keys, err
 	}}
 	if again {
-		level, _, err := in.check(ctx)
-		known := new(catalog.Backups)
-		if err == nil && level >= feature.CatalogBackups {
-			known, err = in.Catalog.Backups(ctx)
-		}
+		known, err := in.Catalog.Backups(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -15,7 +15,7 @@ import (
 // A place has a folder for each dated backup:
 //
 //	2026-12-21T000004Z-5f0c2a9e41d7b3c8-12/   time, catalog.BackupTurns.Cluster and serial number
-//	    manifest.json, ID-queues ...          an ordinary backup, which earlier releases can restore
+//	    manifest.json, ID-queues ...          an ordinary backup
 //	    good or incomplete                    an empty file, written after the check
 //
 // The serial number orders the backups of a cluster, because a clock may have been wrong.

@@ -13,7 +13,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 var (
@@ -69,13 +68,10 @@ func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.
 
 // bringAll restores the data keys and creates the queues.
 func (r *restoring) bringAll(ctx context.Context) error {
-	// Keys come first, because a request for a queue would make another key. But an account that had queues before its
-	// first key has unencrypted messages, and a catalog of an earlier level learns that only from the order.
-	foreign, waits := map[string]error{}, func(key *catalog.DataKey) bool {
-		return key.CreatedAfterQueues && key.KMS == "" && r.level < feature.DataKeysFirst
-	}
+	// Keys come first, because a request for a queue would make another key.
+	foreign := map[string]error{}
 	for _, key := range r.backup.keys {
-		if err := r.bringKey(ctx, key, !waits(key), foreign); err != nil {
+		if err := r.bringKey(ctx, key, foreign); err != nil {
 			return err
 		}
 	}
@@ -86,13 +82,6 @@ func (r *restoring) bringAll(ctx context.Context) error {
 		return 0
 	}, func(ctx context.Context, q *catalog.Queue) error { return r.bring(ctx, q, foreign[q.Account]) }); err != nil {
 		return err
-	}
-	for _, key := range r.backup.keys {
-		if waits(key) {
-			if err := r.bringKey(ctx, key, true, foreign); err != nil {
-				return err
-			}
-		}
 	}
 	for _, q := range r.backup.queues {
 		if foreign[q.Account] != nil && !r.filled[q.ID] {
@@ -139,17 +128,15 @@ func (r *restoring) checkDataKeys(ctx context.Context) error {
 	return nil
 }
 
-// bringKey stores a data key under its id, if store is set. It adds the account to foreign if it has a different key.
-func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bool, foreign map[string]error) error {
+// bringKey stores a data key under its id. It adds the account to foreign if it has a different key.
+func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, foreign map[string]error) error {
 	// A key of an earlier run may have been wrapped anew since. A key of this installation may have the same id.
 	continued := r.choices.Again && slices.ContainsFunc(r.backup.queues, func(q *catalog.Queue) bool {
 		return q.Account == key.Account && r.present[q.ID] != nil
 	})
 	return r.persist(ctx, patience, func(ctx context.Context) error {
-		if store {
-			if err := r.Catalog.SetDataKey(ctx, key, 0); err != nil {
-				return err
-			}
+		if err := r.Catalog.SetDataKey(ctx, key, 0); err != nil {
+			return err
 		}
 		there, err := r.Catalog.DataKeys(ctx, key.Account)
 		for _, known := range there {
@@ -192,7 +179,7 @@ func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) er
 	}
 	like.ReceiptKey = mark(like.ReceiptKey, r.backup.ID)
 	return r.persist(ctx, patience, func(ctx context.Context) error {
-		made, err := r.create(ctx, &like)
+		made, err := r.Catalog.ImportQueue(ctx, &like)
 		if errors.Is(err, metadata.ErrQueueExists) { // a response may have been lost; the URLs are suspended
 			made, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
 		}
@@ -303,7 +290,7 @@ func (r *restoring) describe(q, present *catalog.Queue) {
 		}
 	}
 	topic, _ := catalog.ParseTopicRecord(q.Name)
-	urls := r.suspended(q, present)
+	urls := present.SuspendedURLs
 	add(&d.Unpushed, name, urls.PushUrl != "" && topic == "")
 	subscriber := catalog.RedactURL(urls.PushUrl) + " (topic " + topic + ")"
 	add(&d.Unfed, subscriber, urls.PushUrl != "" && catalog.IsHTTPSubscription(q.Name))

@@ -14,7 +14,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // RestoreOptions are the operator's choices for a restore.
@@ -34,9 +33,6 @@ type RestoreOptions struct {
 	AcceptLoss bool
 	// Temporary says that the backup is deleted afterwards, so it must not count as the installation's latest backup.
 	Temporary bool
-	// CheckSettings may refuse the restore before any change. It is for settings that only frontends can read, and gets
-	// the installation's level and the records to restore. It may be nil.
-	CheckSettings func(level int, queues []*catalog.Queue, identities []*catalog.Identity) error
 	// Rewrap may change the ciphertexts in the backup's records, so that the frontends can decrypt them, or refuse the
 	// restore before any change. It must give the same result when the restore is resumed. It may be nil.
 	Rewrap func(ctx context.Context, dataKeys []*catalog.DataKey, identities []*catalog.Identity) error
@@ -98,7 +94,6 @@ type restoring struct {
 	backup  *Backup
 	choices RestoreOptions
 	done    RestoreResult
-	level   int
 	sharded bool
 	// before is what the catalog knew of this restoration when this run began.
 	before *catalog.Backups
@@ -125,20 +120,18 @@ type restoring struct {
 
 // prepare reads the backup and checks the installation. It changes nothing.
 func (r *restoring) prepare(ctx context.Context, store Store) error {
-	level, shards, err := r.check(ctx)
+	_, shards, err := r.check(ctx)
 	if err != nil {
 		return err
 	}
-	r.level, r.sharded = level, shards[0] != 0
+	r.sharded = shards[0] != 0
 	manifest, err := ReadManifest(ctx, store)
 	if err != nil {
 		return err
 	}
 	var keys [][]byte
 	if err := r.persist(ctx, tryTimeout, func(ctx context.Context) (err error) {
-		if r.imports() || manifest.Signature != "" { // earlier frontends have no such keys
-			keys, err = r.Keys(ctx, manifest.ID)
-		}
+		keys, err = r.Keys(ctx, manifest.ID)
 		return err
 	}); err != nil {
 		return err
@@ -158,13 +151,7 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 		return err
 	}
 	r.backup.ahead = max(0, r.backup.Captured.Sub(r.Host.Clock.Now()))
-	if err := r.checkWithoutImports(); err != nil {
-		return err
-	}
 	if err := r.rewrap(ctx); err != nil {
-		return err
-	}
-	if err := r.checkSettings(); err != nil {
 		return err
 	}
 	if r.choices.TakeOver && !r.backup.Authentic && len(keys) > 0 {
@@ -212,19 +199,12 @@ func (r *restoring) checkQueues(ctx context.Context, shards []int,
 
 // readProgress reads what the catalog knows of restores.
 func (r *restoring) readProgress(ctx context.Context) (err error) {
-	if r.imports() {
-		r.before, err = r.Catalog.Backups(ctx)
-	} else {
-		r.before = &catalog.Backups{RestoredMs: r.Host.Clock.Now().UnixMilli()}
-	}
+	r.before, err = r.Catalog.Backups(ctx)
 	return err
 }
 
 // note records a step of the restore in the catalog.
 func (r *restoring) note(ctx context.Context, note catalog.BackupNote) error {
-	if !r.imports() {
-		return nil
-	}
 	note.Backup = r.backup.ID
 	return r.persist(ctx, patience, func(ctx context.Context) error { return r.Catalog.NoteBackup(ctx, note) })
 }
@@ -319,25 +299,17 @@ func (r *restoring) restoreIdentities(ctx context.Context) error {
 }
 
 // wait waits until the deduplication interval of all sends from before the backup has ended, because the restored
-// queues do not recognise retries of them. It also waits for the delays that the installation's level cannot restore.
+// queues do not recognise retries of them.
 func (r *restoring) wait(ctx context.Context) error {
-	var until time.Time
-	what := "the message delays have"
-	switch {
-	case r.level < feature.LongDelays:
-		until = r.backup.Ready
-	case r.level < feature.RestoredDelays:
-		until = r.backup.logsDue
-	}
-	if end := r.backup.Captured.Add(deduplicated); !end.Before(until) &&
-		slices.ContainsFunc(r.backup.queues, deduplicates) {
-		until, what = end, "the deduplication window from before the backup has"
-	}
-	left := until.Add(-r.backup.ahead).Sub(r.Host.Clock.Now())
-	if left <= 0 || r.choices.Early {
+	if r.choices.Early || !slices.ContainsFunc(r.backup.queues, deduplicates) {
 		return nil
 	}
-	r.Say(fmt.Sprintf("waiting for %v, until %s ended (--early skips the wait)", left.Round(time.Second), what))
+	left := r.backup.Captured.Add(deduplicated - r.backup.ahead).Sub(r.Host.Clock.Now())
+	if left <= 0 {
+		return nil
+	}
+	r.Say(fmt.Sprintf("waiting for %v, until the deduplication window from before the backup has ended "+
+		"(--early skips the wait)", left.Round(time.Second)))
 	return node.Wait(ctx, r.Host.Clock, left)
 }
 

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Rotation says where dated backups go, and how often.
@@ -87,31 +85,22 @@ func (r *Rotation) next(p catalog.DestinationTimes, now time.Time) (due time.Tim
 	return due.UTC(), true
 }
 
-// checkDated returns the level of the installation, or an error if it has no dated backups.
-func (in *Installation) checkDated(ctx context.Context) (level int, err error) {
-	level, _, err = in.check(ctx)
-	if err == nil && level < feature.DatedBackups {
-		err = fmt.Errorf("no dated backup was made: %w", &metadata.LevelError{Level: feature.DatedBackups})
-	}
-	return level, err
-}
-
 // Rotate makes a dated backup if the destination has no restorable backup of this period, checks it, and then deletes
 // this cluster's oldest backups. It waits while another dated backup runs.
 func (in *Installation) Rotate(ctx context.Context, r Rotation) (*RotateResult, error) {
-	level, err := in.checkDated(ctx)
-	if err != nil {
+	if _, _, err := in.check(ctx); err != nil {
 		return nil, err
 	}
 	done := &RotateResult{Deleted: []string{}}
 	if r.Standby {
+		var err error
 		if done.LeftTo, err = in.otherMachine(ctx, &r); err != nil || done.LeftTo != "" {
 			return done, err
 		}
 	}
 	isDue := func(version uint64) (bool, error) {
 		if done.Found == nil || done.Found.known.Turns.Version < version {
-			if err := in.watch(ctx, &r, level, done); err != nil {
+			if err := in.watch(ctx, &r, done); err != nil {
 				return false, err
 			}
 		}
@@ -127,7 +116,7 @@ func (in *Installation) Rotate(ctx context.Context, r Rotation) (*RotateResult, 
 	var t *turn
 	due, err := isDue(0)
 	if due {
-		t, err = in.takeTurn(ctx, level, isDue)
+		t, err = in.takeTurn(ctx, isDue)
 	}
 	if err != nil {
 		return nil, err
@@ -138,7 +127,7 @@ func (in *Installation) Rotate(ctx context.Context, r Rotation) (*RotateResult, 
 	if err := t.hold(ctx, func(ctx context.Context) error { return t.rotate(ctx, &r, done) }); err != nil {
 		return nil, err
 	}
-	if err := in.watch(ctx, &r, level, done); err != nil {
+	if err := in.watch(ctx, &r, done); err != nil {
 		return nil, fmt.Errorf("%s was made, but status may not show it: %w", done.Name, err)
 	}
 	return done, nil

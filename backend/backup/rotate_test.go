@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -355,11 +354,4 @@ func TestWhenABackupIsDue(t *testing.T) {
 			catalog.DestinationTimes{GoodMs: hour(c.good).UnixMilli(), IncompleteMs: hour(c.incomplete).UnixMilli()}, hour(3))
 		require.Equal(t, c.want, due, c)
 	}
-}
-
-func TestDatedBackupsWaitForTheirLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, err := newCluster(t, 1, 1, atLevel(feature.DatedBackups-1)).installation().Rotate(t.Context(), Rotation{})
-		require.True(t, needsLevel(err), err)
-	})
 }

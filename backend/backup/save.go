@@ -11,7 +11,6 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -21,9 +20,6 @@ const silenceMax = time.Minute
 
 // locate asks the captures which partitions they have.
 func (t *taking) locate(ctx context.Context, slots []uint16) error {
-	if t.level < feature.PauseAllMoves {
-		return t.locateByCatalog(slots)
-	}
 	contents := make([][]queue.CapturedPartition, len(slots))
 	if err := t.some(ctx, "list a capture", len(slots), func(ctx context.Context, i int) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
@@ -155,11 +151,19 @@ func (t *taking) awaitPlace(ctx context.Context, places chan struct{}, slot uint
 		case <-timer.C():
 		}
 		for _, partition := range []uint16{0, queue.Leaderless} {
-			if _, err := t.readCapture(ctx, slot, queue.PartitionID{Partition: partition}, queue.CaptureCursor{}); err != nil {
+			if err := t.touchCapture(ctx, slot, partition); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// touchCapture reads a partition that no queue has.
+func (t *taking) touchCapture(ctx context.Context, slot, partition uint16) error {
+	ctx, cancel := context.WithTimeout(ctx, silenceMax)
+	defer cancel()
+	_, err := t.Slots.ReadCapture(ctx, slot, t.id, queue.PartitionID{Partition: partition}, queue.CaptureCursor{})
+	return err
 }
 
 func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error {
@@ -198,13 +202,6 @@ func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, 
 		next = part.Next
 	}
 	return nil
-}
-
-func (t *taking) readCapture(ctx context.Context, slot uint16, id queue.PartitionID,
-	from queue.CaptureCursor) (*queue.CapturedPart, error) {
-	ctx, cancel := context.WithTimeout(ctx, silenceMax)
-	defer cancel()
-	return t.Slots.ReadCapture(ctx, slot, t.id, id, from)
 }
 
 // note updates the manifest and the moves in flight for a part.

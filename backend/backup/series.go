@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // The dated backups with one cluster ID are a series. An old snapshot or a clone of a machine has the same ID, and so
@@ -117,9 +115,6 @@ func (t *turn) checkNoClone(ctx context.Context, place Place, own dated) error {
 
 // noteWritten records the ID of a new backup. That must precede its mark, or a crash would leave an unknown backup.
 func (t *turn) noteWritten(ctx context.Context, manifest *Manifest) error {
-	if t.level < feature.BackupReports {
-		return nil
-	}
 	return t.persist(ctx, silenceMax, func(ctx context.Context) error {
 		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupWritten, Backup: manifest.ID})
 	})
@@ -127,10 +122,6 @@ func (t *turn) noteWritten(ctx context.Context, manifest *Manifest) error {
 
 // beginSeries gives the cluster a new ID for its backups.
 func (t *turn) beginSeries(ctx context.Context) error {
-	if t.level < feature.BackupReports {
-		return fmt.Errorf("no new series was started, so use another destination for now: %w",
-			&metadata.LevelError{Level: feature.BackupReports})
-	}
 	if err := t.persist(ctx, leaseTime, func(ctx context.Context) error {
 		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.SeriesBegun, Backup: t.id})
 	}); err != nil {

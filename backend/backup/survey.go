@@ -30,8 +30,6 @@ type Backup struct {
 	// handed has, by forwarded message, the subscriptions that may have delivered it to their queue without deleting it
 	// yet.
 	handed map[queue.ForwardedPrefix]*catalog.Queue
-	// logsDue is when the last delay of a log's message ends. It is zero if there is none.
-	logsDue time.Time
 	// ahead is how far Captured was in the future when the restore began, because one of the two clocks is wrong. A
 	// restore treats such a backup as just made. Otherwise all its messages would be delayed by that much.
 	ahead time.Duration
@@ -91,9 +89,6 @@ func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
 		uses[[2]uint64{m.DataKey, q.ID}] = true
 		if _, id := catalog.ParseTopicRecord(q.Name); id != "" && m.Receives > 0 {
 			handed[queue.ForwardedIDPrefix(q.Name, m.MessageID)] = q
-		}
-		if due := b.dueOf(m); q.IsLog() && m.DelayMs > 0 && m.DelayMs <= queue.DelayMsMax && due.After(b.logsDue) {
-			b.logsDue = due
 		}
 		b.bytes[q.ID] += int64(len(record))
 		count()

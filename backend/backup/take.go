@@ -15,7 +15,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 const (
@@ -48,7 +47,7 @@ type TakeResult struct {
 // write to one store, the first that writes its manifest succeeds, and the others remove only their own files.
 func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, error) {
 	made, err := in.takeUnnoted(ctx, store)
-	if err == nil && made.Lacks == nil && made.HasIdentities() { // as all backups from feature.CatalogBackups on
+	if err == nil && made.Lacks == nil {
 		made.Lacks = in.noteMade(ctx, made.Manifest)
 	}
 	return made, err
@@ -90,8 +89,7 @@ type taking struct {
 	store    Store
 	level    int
 	shards   []int
-	versions map[int]uint64 // of the shards before the capture; only below feature.PauseAllMoves
-	captured []uint16       // the slots that may have a capture
+	captured []uint16 // the slots that may have a capture
 	id       uint64
 	key      key
 	manifest Manifest
@@ -118,14 +116,10 @@ var errOvertaken = errors.New("another backup was completed in this destination 
 func (t *taking) run(ctx context.Context) error {
 	t.id = t.Host.Random.Uint64()>>1 | 1
 	defer t.release(ctx)
-	prepare := t.askForKey
-	if t.level < feature.CatalogBackups {
-		prepare = t.noteVersions
-	}
-	if err := prepare(ctx); err != nil {
+	if err := t.askForKey(ctx); err != nil {
 		return err
 	}
-	t.manifest = Manifest{Format: formatAt(t.level), ID: t.id, Began: t.Host.Clock.Now().UTC()}
+	t.manifest = Manifest{Format: formatWithoutKeyring, ID: t.id, Began: t.Host.Clock.Now().UTC()}
 	slots, err := t.capture(ctx)
 	if err != nil {
 		return err
@@ -176,9 +170,6 @@ func (t *taking) commit(ctx context.Context) error {
 
 // release frees the memory of the captures.
 func (t *taking) release(ctx context.Context) {
-	if t.level < feature.ConcurrentBackups {
-		return
-	}
 	t.Host.Tasks.Each("release a capture", len(t.captured), func(i int) {
 		t.Slots.ReleaseCapture(context.WithoutCancel(ctx), t.captured[i], t.id)
 	})
@@ -237,7 +228,7 @@ var errOtherBackup = errors.New("another backup is capturing the slots")
 // awaitTurn pauses moves in the first slot, which serves as a lock. Otherwise two backups could each pause some slots,
 // and wait for one another.
 func (t *taking) awaitTurn(ctx context.Context, slots []uint16) error {
-	if len(slots) == 0 || t.level < feature.ConcurrentBackups {
+	if len(slots) == 0 {
 		return nil
 	}
 	for until := t.Host.Clock.Now().Add(turnPatience); ; {
@@ -254,7 +245,7 @@ func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) err
 	until := t.Host.Clock.Now().Add(stepTimeout - 2*tryPause)
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	pause := &queue.PauseMoves{Backup: t.id, ForMs: d.Milliseconds(), All: t.level >= feature.PauseAllMoves}
+	pause := &queue.PauseMoves{Backup: t.id, ForMs: d.Milliseconds(), All: true}
 	for {
 		result, err := t.Slots.Do(ctx, backend.Call{}, slot, &queue.Command{Kind: queue.KindPauseMoves, PauseMoves: pause})
 		switch {
@@ -272,7 +263,7 @@ func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) err
 // identities. So every reference resolves, unless its target was deleted.
 func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
 	if err := t.eachQueue(ctx, t.shards, func(q *catalog.Queue) error {
-		if q.Restoring || t.level < feature.LogRestore && (q.LogID != 0 || !q.HasLeader()) {
+		if q.Restoring {
 			t.manifest.LeftOut = append(t.manifest.LeftOut, shown(q))
 			return nil
 		}
@@ -283,18 +274,14 @@ func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
 		return err
 	}
 	if left := t.manifest.LeftOut; len(left) > 0 {
-		cause := "they are still being restored"
-		if t.level < feature.LogRestore {
-			cause = "logs and leaderless queues need a higher level"
-		}
-		t.lacks = errors.Join(t.lacks, fmt.Errorf("some queues are not in the backup, because %s, for example %s "+
-			"(%d in total)", cause, left[0], len(left)))
+		t.lacks = errors.Join(t.lacks, fmt.Errorf("some queues are not in the backup, because they are still being "+
+			"restored, for example %s (%d in total)", left[0], len(left)))
 	}
 	t.index()
 	t.queues = slices.DeleteFunc(t.queues, t.isOrphan)
 	t.index()
 	var err error
-	if t.keys, err = t.dataKeys(ctx); err != nil || t.level < feature.CatalogBackups {
+	if t.keys, err = t.dataKeys(ctx); err != nil {
 		return err
 	}
 	known, err := t.Catalog.Backups(ctx)

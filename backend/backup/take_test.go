@@ -144,7 +144,7 @@ func TestDelaysGoOn(t *testing.T) {
 	host := nodetest.RealHost(t)
 	now := host.Clock.Now()
 	ordinary := &catalog.Queue{Name: "orders"}
-	r := &restoring{level: level.Newest, Installation: &Installation{Host: host}, backup: &Backup{Manifest: &Manifest{
+	r := &restoring{Installation: &Installation{Host: host}, backup: &Backup{Manifest: &Manifest{
 		Captured: now.Add(-time.Minute), Ready: now.Add(14 * time.Minute), // as it is with a delay of 15 minutes
 	}, records: records{queues: []*catalog.Queue{ordinary}}}}
 	require.NoError(t, r.wait(t.Context()))
@@ -202,7 +202,7 @@ func (s slowStore) Create(ctx context.Context, name string) (io.WriteCloser, err
 }
 
 func TestConcurrentBackupsDoNotHarmEachOther(t *testing.T) {
-	for _, at := range []int{level.Newest - 1, level.Newest} {
+	for _, at := range []int{level.Supported().Oldest, level.Newest} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 2, 4, atLevel(at)).withRoot()
@@ -215,9 +215,7 @@ func TestConcurrentBackupsDoNotHarmEachOther(t *testing.T) {
 				var running sync.WaitGroup
 				for i, folder := range folders {
 					in := c.installation(backendAt(i % 2))
-					if at == level.Newest {
-						in.Say = func(text string) { t.Error(text) }
-					}
+					in.Say = func(text string) { t.Error(text) }
 					running.Go(func() { made[i], errs[i] = in.Take(t.Context(), slowStore{NewFolder(disk, folder)}) })
 				}
 				running.Wait()
@@ -236,10 +234,8 @@ func TestConcurrentBackupsDoNotHarmEachOther(t *testing.T) {
 					files, err := disk.List(folder)
 					require.NoError(t, err)
 					require.Len(t, files, 2+c.slots)
-					if at == level.Newest {
-						_, err = c.installation().Slots.ListCapture(c.soon(), 0, b.ID)
-						require.ErrorIs(t, err, backend.ErrCaptureGone, "its memory is free")
-					}
+					_, err = c.installation().Slots.ListCapture(c.soon(), 0, b.ID)
+					require.ErrorIs(t, err, backend.ErrCaptureGone, "its memory is free")
 				}
 				require.Equal(t, []string{"shared", "own", "other"}, succeeded)
 			})

@@ -30,7 +30,6 @@ const (
 type turn struct {
 	Installation
 	id     uint64
-	level  int
 	before catalog.BackupTurns
 	// newSeries is true once the turn has begun a series.
 	newSeries bool
@@ -45,9 +44,8 @@ func (t *turn) cluster() uint64 {
 
 // takeTurn waits for a turn. Before each attempt to take it, it calls due with the version of the turns, which changes
 // with each step of another backup. It returns nil if due returns false.
-func (in *Installation) takeTurn(ctx context.Context, level int,
-	due func(version uint64) (bool, error)) (*turn, error) {
-	t, clock := &turn{Installation: *in, id: in.Host.Random.Uint64() | 1, level: level}, in.Host.Clock
+func (in *Installation) takeTurn(ctx context.Context, due func(version uint64) (bool, error)) (*turn, error) {
+	t, clock := &turn{Installation: *in, id: in.Host.Random.Uint64() | 1}, in.Host.Clock
 	for began, changed := clock.Now(), clock.Now(); node.Since(clock, began) < waitMax; {
 		known, err := in.knownBackups(ctx)
 		if err != nil {

@@ -9,18 +9,16 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // Watch is Rotate without the backup. It inspects the destination, and reports the result to the catalog, from which
 // status and metrics take it. It returns an error if no backup could be added to the destination.
 func (in *Installation) Watch(ctx context.Context, r Rotation) (*RotateResult, error) {
-	level, err := in.checkDated(ctx)
-	if err != nil {
+	if _, _, err := in.check(ctx); err != nil {
 		return nil, err
 	}
 	done := &RotateResult{}
-	if err := in.watch(ctx, &r, level, done); err != nil {
+	if err := in.watch(ctx, &r, done); err != nil {
 		return nil, err
 	}
 	if obstacle := done.Found.obstacle(); obstacle != nil {
@@ -31,14 +29,14 @@ func (in *Installation) Watch(ctx context.Context, r Rotation) (*RotateResult, e
 }
 
 // watch inspects the destination and reports the result. It sets done.Found and done.Lost.
-func (in *Installation) watch(ctx context.Context, r *Rotation, level int, done *RotateResult) (err error) {
+func (in *Installation) watch(ctx context.Context, r *Rotation, done *RotateResult) (err error) {
 	if r.OpenError == nil {
 		done.Found, err = in.Inspect(ctx, r.Place)
 	} else {
 		done.Found = &Inspection{Problem: r.OpenError, failed: true}
 		done.Found.known, err = in.knownBackups(ctx)
 	}
-	if err != nil || level < feature.BackupReports {
+	if err != nil {
 		return err
 	}
 	if r.isUntried(done.Found) {

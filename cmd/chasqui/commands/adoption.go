@@ -44,7 +44,6 @@ func (a *Adoption) Restore(ctx context.Context, data string) (summary string, er
 	err = a.with(ctx, data, forReading, func(in *backup.Installation, store backup.Store) error {
 		// Nothing was delivered after the backup, so at-most-once queues keep their messages.
 		options := backup.RestoreOptions{TakeOver: true, Early: true, AtMostOnce: true, Temporary: true}
-		options.CheckSettings = levelCheck(in.Say)
 		done, err := in.Restore(ctx, store, options)
 		if err != nil {
 			return err

@@ -54,22 +54,8 @@ carries the keyring, so that the passphrase suffices for a restore. Otherwise ke
 S3 credentials come from the same sources as for the AWS CLI. Set AWS_ENDPOINT_URL_S3 to use an S3-compatible service.
 An upload fails after three attempts, or AWS_MAX_ATTEMPTS.
 
-A cluster at an older level (protocol version) rejects newer flags and settings, and its backups have limits.
-
-Below level 13, backups cannot carry the keyring, and "chasqui restore" starts FIFO sequence numbers at 1.
-
-Below level 12, "chasqui status" shows the age of the last backup even if that backup no longer exists. "chasqui
-check" needs --backups, and its --keyring-copy needs a backup of level 12.
-
-Below level 11, scheduled backups wait, and a backup fails if a message is damaged on all hosts.
-
-Below level 10, concurrent backups may start over. "chasqui restore" raises the retention of log queues, and waits for
-their delayed messages unless you add --early.
-
-Below level 9, a backup is unsigned, has no accounts or keys, and may lack messages that a topic is delivering.
-"chasqui restore" opens queues at once, and drops their push and source settings.
-
-Below level 6, a backup lacks log queues and leaderless queues, and the command then exits with 8.
+Below level (protocol version) 13, backups cannot carry the keyring, and "chasqui restore" starts FIFO sequence numbers
+at 1.
 
 Examples:
 
@@ -122,10 +108,6 @@ func (c *backupCommand) Run(g *cli.Global) error {
 			}
 			if isOnDiskOf(c.Data, c.To) {
 				fmt.Fprintln(g.Stderr, sameDiskWarning(c.To))
-			}
-			if !made.HasIdentities() {
-				fmt.Fprintln(g.Stderr, "until the cluster's level has risen, backups use the format of the earlier version: "+
-					"this backup is not signed, and has no accounts or access keys")
 			}
 			if err := cli.Show(g.Stdout, c.Output, made, nil, [][]string{{saved(made, c.To)}}); err != nil || made.Lacks == nil {
 				return err

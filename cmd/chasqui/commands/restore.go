@@ -13,12 +13,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/accounts"
-	"chasqui/frontend/policy"
-	"chasqui/frontend/services/topics"
-	"chasqui/metadata"
-	"chasqui/metadata/catalog"
 	"chasqui/node/identity"
-	"chasqui/node/level/feature"
 )
 
 type restoreCommand struct {
@@ -112,7 +107,7 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 				return err
 			}
 			done, err := in.Restore(ctx, store, backup.RestoreOptions{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
-				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss, CheckSettings: levelCheck(in.Say), Rewrap: keys.rewrap})
+				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss, Rewrap: keys.rewrap})
 			if clear(); err != nil {
 				return err
 			}
@@ -151,38 +146,6 @@ func (c *restoreCommand) provideRootKey(ctx context.Context, g *cli.Global, admi
 	}
 	fmt.Fprintf(g.Stderr, "commands on this machine have no access key yet: chasqui %s --data %s\n", command,
 		cli.Quote(c.Data))
-}
-
-// levelCheck finds settings that earlier frontends cannot read, if the level still admits such frontends. A policy only
-// gets a warning, because a cluster of that level may have stored it without --auth.
-func levelCheck(say func(string)) func(int, []*catalog.Queue, []*catalog.Identity) error {
-	return func(level int, queues []*catalog.Queue, identities []*catalog.Identity) error {
-		warn := func(owner, text string, kind policy.Kind) {
-			if level < feature.PrincipalPaths && text != "" && policy.Load(text, kind).HasPaths() {
-				say(fmt.Sprintf("warning: the policy of %s names a principal with a path, which versions before level %d ignore, "+
-					"even in a Deny: remove the path if you plan to run such a version", owner, feature.PrincipalPaths))
-			}
-		}
-		for _, q := range queues {
-			name, kind := "queue "+q.Account+"/"+q.Name, policy.OfQueue
-			if topic, _ := catalog.ParseTopicRecord(q.Name); topic != "" {
-				name, kind = "topic "+q.Account+"/"+topic, policy.OfTopic
-			}
-			if level < feature.WildcardFilters && topics.HasExtendedFilter(q) {
-				return fmt.Errorf("nothing was restored, because earlier versions cannot read a filter of %s: %w", name,
-					&metadata.LevelError{Level: feature.WildcardFilters})
-			}
-			if level < feature.PushBatchSize && q.Attributes.PushBatchSize != 0 {
-				return fmt.Errorf("nothing was restored, because earlier versions ignore the ChasquiPushBatchSize of %s: %w",
-					name, &metadata.LevelError{Level: feature.PushBatchSize})
-			}
-			warn(name, q.Attributes.Policy, kind)
-		}
-		for _, i := range identities {
-			warn(i.String(), i.Trust.Policy, policy.OfRole)
-		}
-		return nil
-	}
 }
 
 func (c *restoreCommand) show(g *cli.Global, done *backup.RestoreResult) error {

@@ -9,26 +9,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 )
 
-// An installation has each of these levels during some upgrade. Package chaos tries the programs of the releases.
+// An installation has each of these levels during an upgrade. TestRecordedDataOfReleasesOpens restores the backups that
+// the releases made, and so the older formats.
 func TestBackupAndRestoreWorkAtEveryLevel(t *testing.T) {
 	for at := level.Supported().Oldest; at <= level.Newest; at++ {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				lost, names := newCluster(t, 1, 2, atLevel(at)).withRoot(), []string{"orders"}
+				lost := newCluster(t, 1, 2, atLevel(at)).withRoot()
+				names := []string{"orders", "log", "leaderless"}
 				lost.create("orders", "ChasquiPartitions", "2")
 				lost.create("pushed", "ChasquiPushUrl", outsideURL+"/pushed")
-				if at >= feature.LogRestore {
-					lost.create("log", "ChasquiRetention", "log")
-					lost.create("leaderless", "ChasquiReplication", "leaderless")
-					names = append(names, "log", "leaderless")
-				}
-				if at >= feature.Topics {
-					lost.feed("news", "fed")
-				}
+				lost.create("log", "ChasquiRetention", "log")
+				lost.create("leaderless", "ChasquiReplication", "leaderless")
+				lost.feed("news", "fed")
 				due := time.Now().Add(40 * time.Second)
 				for _, name := range names {
 					lost.send(name, numbered(5)...)
@@ -54,10 +50,8 @@ func TestBackupAndRestoreWorkAtEveryLevel(t *testing.T) {
 				for _, name := range names {
 					require.ElementsMatch(t, append(numbered(5), "delayed"), append(got[name], bodiesOf(c.drain(name))...), name)
 				}
-				if at >= feature.Topics {
-					c.publish("news", "new")
-					require.Equal(t, []string{"new"}, c.collect("fed", 1))
-				}
+				c.publish("news", "new")
+				require.Equal(t, []string{"new"}, c.collect("fed", 1))
 			})
 		})
 	}
