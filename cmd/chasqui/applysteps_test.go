@@ -30,7 +30,7 @@ type stepper struct {
 	proxy http.Handler
 
 	mu sync.Mutex // guards what follows
-	// plain makes it refuse what SNS and earlier versions do not have.
+	// plain makes it refuse what SNS does not have.
 	plain     bool
 	published []string
 }

@@ -22,6 +22,7 @@ import (
 	"chasqui/metadata/server"
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/level"
 )
 
 // apiFlags are what clients notice of the SQS API: flags of frontend, and of dev and up for the frontends they run.
@@ -262,6 +263,9 @@ func (f *catalogFlags) Validate() error {
 	}
 	if f.RaiseAfter < 0 {
 		return fmt.Errorf("--raise-after %v: must not be negative", f.RaiseAfter)
+	}
+	if levels := level.Supported(); f.FoundLevel != 0 && (f.FoundLevel < levels.Oldest || f.FoundLevel > levels.Newest) {
+		return fmt.Errorf("--found-level %d: must be between %d and %d", f.FoundLevel, levels.Oldest, levels.Newest)
 	}
 	if f.Shards < 0 || f.Shards > catalog.ShardsMax {
 		return fmt.Errorf("--shards %d: must be between 0 and %d", f.Shards, catalog.ShardsMax)

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/node/level"
 	"chasqui/node/nodetest"
 )
 
@@ -27,8 +29,8 @@ func TestProcessesOfUpHaveItsFlags(t *testing.T) {
 		"--login-client=console", "--login-secret=/secret", "--login-operators=groups=admins,role=x",
 		"--login-viewers=groups=staff", "--login-scopes=email,groups",
 		"--push-allow=10.0.0.0/8,public", "--topic-signatures=off", "--cooldown=5s", "--restore-window=3m",
-		"--replace-after=7m", "--raise-after=1h", "--hold-level", "--found-level=1", "--migrate-every=1s",
-		"--shards=3", "--pass-on")
+		"--replace-after=7m", "--raise-after=1h", "--hold-level", "--migrate-every=1s",
+		"--shards=3", "--pass-on", fmt.Sprint("--found-level=", level.Newest))
 	requireAllSet(t, up.apiFlags)
 	requireAllSet(t, up.issuerFlags)
 	requireAllSet(t, up.catalogFlags)
@@ -38,6 +40,17 @@ func TestProcessesOfUpHaveItsFlags(t *testing.T) {
 	required := []string{"--id=m", "--data=d", "--members=m=127.0.0.1:1"}
 	metadata := parseFlags[MetadataCommand](t, append(argsFor(&up.catalogFlags), required...)...)
 	require.Equal(t, up.catalogFlags, metadata.catalogFlags)
+}
+
+func TestOnlyASupportedLevelCanBeFounded(t *testing.T) {
+	flags, levels := parseFlags[UpCommand](t).catalogFlags, level.Supported()
+	for _, flags.FoundLevel = range []int{0, levels.Oldest, levels.Newest} {
+		require.NoError(t, flags.Validate())
+	}
+	for _, flags.FoundLevel = range []int{-1, levels.Oldest - 1, levels.Newest + 1} {
+		require.EqualError(t, flags.Validate(),
+			fmt.Sprintf("--found-level %d: must be between %d and %d", flags.FoundLevel, levels.Oldest, levels.Newest))
+	}
 }
 
 // parseFlags returns a command with the given flags, and the defaults of the others.

@@ -161,18 +161,12 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		service.CheckMemory()
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
-		if service.Level() >= feature.Cells { // earlier versions do not know it
-			vitals.Busy = busy.Percent()
-		}
+		vitals.Busy = busy.Percent()
 		if service.Level() >= feature.BootIDs {
 			vitals.BootID = p.host.BootID
 		}
-		var clockMs int64
-		if service.Level() >= feature.HeartbeatClocks {
-			clockMs = p.host.Clock.Now().UnixMilli()
-		}
 		return metadata.HeartbeatInfo{
-			Host: self, Boot: p.folder.Boot, DurableFrame: replicas.JournalSequence(), ClockMs: clockMs,
+			Host: self, Boot: p.folder.Boot, DurableFrame: replicas.JournalSequence(), ClockMs: p.host.Clock.Now().UnixMilli(),
 			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Vitals: vitals,
 			Problems: hoststatus.Problems(service.Problems()).ForLevel(service.Level()),
 		}

@@ -267,24 +267,16 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	readVitals := vitalsOf(nil)
 	p.followLevel(cache.Level)
 	announcer := metadata.NewAnnouncer(p.host, p.client, hosts, func() metadata.EdgeInfo {
-		served := metadata.Served{}
-		if cache.Level() >= feature.ServedReports {
-			served = server.Served()
-		}
 		vitals := readVitals()
 		if cache.Level() >= feature.BootIDs {
 			vitals.BootID = p.host.BootID
-		}
-		var ended metadata.Logins
-		if cache.Level() >= feature.Logouts {
-			ended = logouts.Known.Latest()
 		}
 		problems := hoststatus.Problems(p.host.Problems.Problems()).ForLevel(cache.Level())
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
 			Connections: server.Connections(), Draining: server.Draining(), Pushes: pusher.Active(), PID: os.Getpid(),
 			StartedMs: p.started.UnixMilli(), Problems: problems, Demands: limits.Demands(), Vitals: vitals,
-			Served: served, Logouts: ended, Declines: pusher.Declines(),
+			Served: server.Served(), Logouts: logouts.Known.Latest(), Declines: pusher.Declines(),
 		}
 	}, func(answer *metadata.EdgeResponse) {
 		pusher.TakeDecliners(answer.Decliners)

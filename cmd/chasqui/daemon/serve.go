@@ -91,10 +91,7 @@ If the replacement has a different name, such as d.example:
 
 At the address of --admin, /readyz?whole is a stricter form of /readyz. It also fails once a replica on this machine
 has been incomplete or out of sync for ten seconds. It fails on only one machine at a time, and never on the last one
-that serves clients.
-
-Releases before level (protocol version) 10 lack the health check /servingz. While you run such releases too, use
-/readyz?servingz. Newer releases treat it as /servingz, and older ones as /readyz.`
+that serves clients.`
 }
 
 // Validate is called with the command line. Without it neither Validate of the embedded flags would be.

@@ -136,7 +136,7 @@ func (a *adoption) backUp(ctx context.Context) error {
 	flags := &DevCommand{Data: a.Data, Listen: privateAddress, Slots: previous.Slots, apiFlags: a.privateAPI()}
 	flags.catalogFlags = catalogFlags{
 		Cooldown: a.Cooldown, RestoreWindow: a.RestoreWindow, ReplaceAfter: a.ReplaceAfter, Shards: previous.Shards,
-		HoldLevel: true, // so that the last release can still read its data
+		HoldLevel: true, // so that the last release can still read the data, if it has written it
 	}
 	system := &devForBackup{
 		devSystem: &devSystem{flags: flags, global: a.quiet, failed: make(chan error, 1)},

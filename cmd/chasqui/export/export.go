@@ -43,8 +43,6 @@ type exported struct {
 	// Entry is 0 for a queue without a leader.
 	Entry uint64 `json:"last_entry"`
 	File  string `json:"file,omitempty"`
-	// LeftOut is always empty. Earlier versions said here why a queue had no file.
-	LeftOut string `json:"left_out,omitempty"`
 }
 
 // exporter is one run of the command.

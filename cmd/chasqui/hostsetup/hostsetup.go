@@ -1,11 +1,9 @@
 // Package hostsetup asks a process how it is set up, for "chasqui check". Heartbeats do not carry these facts, because
-// no host acts on them. The RPC method needs no protocol level: a host of an earlier release rejects it, and the
-// command reports that.
+// no host acts on them.
 package hostsetup
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 
@@ -19,9 +17,6 @@ const Method rpc.Method = 121
 
 // textBytesMax bounds each text of a Setup.
 const textBytesMax = 512
-
-// ErrEarlierVersion means that the host does not know the question.
-var ErrEarlierVersion = errors.New("an earlier version does not report this")
 
 // Setup is the answer of a process.
 type Setup struct {
@@ -92,14 +87,9 @@ func Serve(server *rpc.Server, describe func() (*Setup, error)) {
 	})
 }
 
-// Ask asks the process at an RPC address. The caller must be an operator: an earlier program forbids a method that it
-// does not know, so that refusal becomes ErrEarlierVersion.
+// Ask asks the process at an RPC address. The caller must be an operator.
 func Ask(ctx context.Context, client *rpc.Client, address string) (setup Setup, err error) {
 	body, err := client.Call(ctx, address, Method, nil)
-	if refusal, ok := errors.AsType[*rpc.RemoteError](err); ok &&
-		(refusal.Code == rpc.CodeUnknownMethod || refusal.Code == rpc.CodeForbidden) {
-		return Setup{}, ErrEarlierVersion
-	}
 	if err != nil {
 		return Setup{}, err
 	}

@@ -9,10 +9,8 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/metadata"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // Backup describes the newest backup that a restore could use.
@@ -104,8 +102,6 @@ const backupJobRemedy = "Read the output of the job that makes the backups."
 // checkBackups is fine only if this command or a running host has seen a restorable backup.
 func (s *survey) checkBackups() Check {
 	switch {
-	case s.Level < feature.CatalogBackups:
-		return unanswered(hostsetup.ErrEarlierVersion)
 	case s.backups != nil:
 		return s.checkInspectedBackups()
 	case s.Backup == nil && len(s.BackupDestinations) > 0:

@@ -125,7 +125,6 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"copies", toDo, "only a serves", func(s *survey) { s.status.Edge = s.status.Edge[:1] }},
 		{"zones", toDo, "zone-a would stop", func(s *survey) { s.status.Backends[1].Host.Zone = "zone-a" }},
 		{"zones", toDo, "of b is unknown", func(s *survey) { s.status.Backends[1].Host.Zone = "local" }},
-		{"zones", notSeen, "earlier", func(s *survey) { s.status.Backends[1].Host.Zone, s.Level = "", 10 }},
 		{"zones", toDo, "all frontends are in", func(s *survey) { s.hosts = s.hosts[:1] }},
 		{"tls", notSeen, "no answer", func(s *survey) {
 			s.hosts = append(s.hosts, surveyedHost{id: "tls-1", role: localcluster.TLS, err: os.ErrClosed})
@@ -155,7 +154,6 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"keyring", notSeen, "no frontend", func(s *survey) { s.hosts = nil }},
 		{"backups", toDo, "no completed backup", func(s *survey) { s.Backup = nil }},
 		{"backups", toDo, "began", func(s *survey) { s.flags.BackupAge = 34 * time.Hour }},
-		{"backups", notSeen, "earlier version", func(s *survey) { s.Backup, s.Level = nil, 8 }},
 		{"backups", notSeen, "still exists", func(s *survey) { s.Backup.Watched = false }},
 		{"backups", toDo, "from /b would fail: empty", func(s *survey) {
 			s.Backup, s.BackupDestinations = nil, []BackupDestination{{Destination: "/b", Problem: "empty"}}
@@ -204,14 +202,13 @@ func TestEachCheckTurnsBad(t *testing.T) {
 }
 
 func TestAHostWithoutAnAnswerIsNeverFine(t *testing.T) {
-	for _, err := range []error{hostsetup.ErrEarlierVersion, errors.New("refused")} {
-		checks, exit := checked(func(s *survey) { s.hosts[1].Setup, s.hosts[1].err = hostsetup.Setup{}, err })
-		require.Equal(t, cli.Reported(8), exit)
-		for _, name := range strings.Fields("tls access root-key disks clocks open-files alerts") {
-			assert.Equal(t, notSeen, checks[name].Result, name)
-			assert.Equal(t, []string{"b"}, checks[name].Subjects)
-			assert.Contains(t, checks[name].Text, err.Error())
-		}
+	err := errors.New("refused")
+	checks, exit := checked(func(s *survey) { s.hosts[1].Setup, s.hosts[1].err = hostsetup.Setup{}, err })
+	require.Equal(t, cli.Reported(8), exit)
+	for _, name := range strings.Fields("tls access root-key disks clocks open-files alerts") {
+		assert.Equal(t, notSeen, checks[name].Result, name)
+		assert.Equal(t, []string{"b"}, checks[name].Subjects)
+		assert.Contains(t, checks[name].Text, err.Error())
 	}
 }
 

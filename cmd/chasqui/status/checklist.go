@@ -65,9 +65,12 @@ func byHand(text string) func(*survey) Check {
 	return func(*survey) Check { return unseen(text, "") }
 }
 
+// errEarlierVersion means that a host of the last release lacks the facts for a check.
+var errEarlierVersion = errors.New("an earlier version does not report this")
+
 func unanswered(err error) Check {
 	check := Check{Result: notSeen, Text: "no answer (" + rpc.Reason(err) + ")", Unanswered: true}
-	if errors.Is(err, hostsetup.ErrEarlierVersion) {
+	if errors.Is(err, errEarlierVersion) {
 		check.Text = err.Error()
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		check.Text = "no answer within --timeout"
@@ -142,7 +145,7 @@ func (s *survey) checkCopies() Check {
 	case len(s.frontends()) == 0 || s.status.FrontendsShareMachine() || slices.ContainsFunc(s.Hosts, isLastFrontend):
 		return todo(text, "Run frontends on at least two machines.")
 	case !s.Survives.Machine && s.Level < feature.BootIDs:
-		return unanswered(hostsetup.ErrEarlierVersion)
+		return unanswered(errEarlierVersion)
 	case !s.Survives.Machine:
 		return unseen(text, "Make sure that each host has a machine of its own.")
 	}
@@ -155,9 +158,6 @@ func (s *survey) checkZones() Check {
 	}
 	if check, found := s.finding(func(code health.Code) bool { return code == health.LayoutUnsafe }); found {
 		return check
-	}
-	if s.Survives.Host && !s.Survives.Zone && s.Level < feature.WholeCopies { // metadata hosts may not report zones
-		return unanswered(hostsetup.ErrEarlierVersion)
 	}
 	if !s.Survives.Zone {
 		return todo("the cluster "+s.Survives.Text, "Fix what chasqui status reports, and give each host its --zone.")
@@ -213,7 +213,7 @@ func checkConsoleTLS(transport hostsetup.Transport) Check {
 			"Set --certificate, or --console-certificate for a single frontend, or give --admin a loopback address "+
 				"(docs/security/tls.md).")
 	default:
-		return unanswered(hostsetup.ErrEarlierVersion)
+		return unanswered(errEarlierVersion)
 	}
 }
 
@@ -253,7 +253,7 @@ func (s *survey) checkDisks() Check {
 	unexamined := s.hostsWithUnexaminedDisks()
 	return bySetup(s.hosts, good("all disks have free space, and "+text), func(h *surveyedHost) Check {
 		if h.MeanSync <= meanSyncMax && slices.Contains(unexamined, h.id) {
-			return unanswered(hostsetup.ErrEarlierVersion)
+			return unanswered(errEarlierVersion)
 		}
 		return todoIf(h.MeanSync > meanSyncMax, text, "Use local SSDs: every acknowledged message waits for an fsync.")
 	})

@@ -57,7 +57,7 @@ func (s *survey) askAboutKeyring(ctx context.Context, client *metadata.Client, c
 func (s *survey) testCopy(ctx context.Context, client *metadata.Client, keyring *encryption.Keyring) testedCopy {
 	decrypts, err := keyring.DecryptsCatalog(ctx, client, s.now)
 	tested := testedCopy{decryptsCatalog: decrypts, err: err}
-	if err != nil || s.Level < feature.CatalogBackups {
+	if err != nil {
 		return tested
 	}
 	switch backups, err := client.Backups(ctx); {

@@ -107,10 +107,8 @@ type metadataReport struct {
 	ID      string `json:"id"` // "" if the host does not answer and is not on this machine
 	Address string `json:"address"`
 	// Answers and Reason have the same meaning as in hostReport.
-	Answers bool   `json:"answers"`
-	Reason  string `json:"reason,omitempty"`
-	// Error is the Reason under its earlier name, for scripts.
-	Error        string `json:"error,omitempty"`
+	Answers      bool   `json:"answers"`
+	Reason       string `json:"reason,omitempty"`
 	Role         string `json:"role"`
 	Leader       string `json:"leader"`
 	Term         uint64 `json:"term"`
@@ -246,7 +244,7 @@ func (r *Report) addVitals(status *metadata.Status) {
 func (r *Report) addMembers(members []metadata.MemberStatus) {
 	for _, m := range members {
 		r.Metadata = append(r.Metadata, metadataReport{
-			ID: cmp.Or(m.ID, r.hostID(m.Address)), Address: m.Address, Answers: m.Reachable, Reason: m.Error, Error: m.Error,
+			ID: cmp.Or(m.ID, r.hostID(m.Address)), Address: m.Address, Answers: m.Reachable, Reason: m.Error,
 			Role: m.Group.Role, Leader: m.Group.Leader, Term: m.Group.Term,
 			LastIndex: m.Group.LastIndex, CommitIndex: m.Group.CommitIndex, AppliedIndex: m.Group.AppliedIndex,
 		})

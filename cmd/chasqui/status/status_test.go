@@ -204,13 +204,12 @@ func TestAHostWithAllRolesHasADisk(t *testing.T) {
 	require.Empty(t, r.hostID(""), "the cluster")
 }
 
-func TestJSONKeepsTheEarlierNameOfTheReason(t *testing.T) {
+func TestJSONSaysWhyAMetadataHostDoesNotRespond(t *testing.T) {
 	var fields bytes.Buffer
 	var r Report
 	r.addMembers([]metadata.MemberStatus{{Address: "10.0.0.1:1", Error: "connection refused"}})
 	require.NoError(t, r.print(&fields, "json"))
-	require.Contains(t, fields.String(), `"reason": "connection refused",
-      "error": "connection refused"`, "scripts know the earlier name")
+	require.Contains(t, fields.String(), `"reason": "connection refused"`)
 }
 
 // With --watch, and while the hosts of queues are slow, nothing is known of the queues.

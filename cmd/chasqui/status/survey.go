@@ -25,7 +25,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/identity"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/secure"
 )
@@ -198,9 +197,6 @@ func (h *surveyedHost) ask(ctx context.Context, admin *access.Admin, keyring *en
 
 // askPrograms finds the programs that have used a valid root key of any account.
 func (s *survey) askPrograms(ctx context.Context, admin *access.Admin) (found listing) {
-	if s.Level < feature.SenderReports {
-		return listing{err: hostsetup.ErrEarlierVersion}
-	}
 	identities, err := access.Identities(ctx, admin.Client)
 	if err != nil {
 		return listing{err: err}

@@ -15,7 +15,7 @@ import (
 var ErrChanged = errors.New("run the command again")
 
 // Unchanged has the attributes from which a command has computed a change, with the values that it has read. chasqui
-// refuses the change if they have other values by then. AWS and earlier versions do not look at them.
+// refuses the change if they have other values by then. AWS does not look at them.
 type Unchanged map[string]string
 
 // AsRead returns some of the attributes that were read. A missing attribute must still be missing.

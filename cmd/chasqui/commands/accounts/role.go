@@ -14,9 +14,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/policy"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // roleCommand are the commands about roles.
@@ -185,9 +183,6 @@ func withUniqueIDs(ctx context.Context, admin *access.Admin, trust, stored strin
 			return "", cli.NotFound("the trust policy cannot be used: there is no %s", p.ARN())
 		}
 	}
-	if err := checkTrustLevel(ctx, admin, added); err != nil {
-		return "", err
-	}
 	for _, p := range policy.Load(stored, policy.OfRole).Principals() { // a namesake must not inherit from a deleted user
 		id := catalog.IdentityID{Account: p.Account, User: p.User}
 		uniqueIDs[id] = cmp.Or(uniqueIDs[id], p.UniqueID)
@@ -287,26 +282,4 @@ func (c *roleRevokeCommand) Run(g *cli.Global) error {
 		i.Trust.Epoch++
 		return nil
 	})
-}
-
-// checkTrustLevel rejects new statements of a trust policy while the cluster may have frontends that misread them.
-func checkTrustLevel(ctx context.Context, admin *access.Admin, added *policy.Policy) error {
-	var needed int
-	var reason string
-	switch {
-	case added.TestsKey(policy.KeyRoleAuthorized):
-		needed, reason = feature.AuthorizedRoles, "a condition tests sts:RoleAuthorizedByIdp"
-	case added.HasPaths():
-		needed, reason = feature.PrincipalPaths, "a principal has a path"
-	default:
-		return nil
-	}
-	topology, err := admin.Client.CurrentTopology(ctx)
-	if err != nil {
-		return err
-	}
-	if topology.Level < needed {
-		return fmt.Errorf("%s: %w", reason, &metadata.LevelError{Level: needed})
-	}
-	return nil
 }

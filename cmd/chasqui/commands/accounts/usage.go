@@ -20,7 +20,6 @@ import (
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 type usageCommand struct {
@@ -106,10 +105,6 @@ func (c *usageCommand) Run(g *cli.Global) error {
 	}
 	if len(used) == 0 && c.Month == "" && !c.Now {
 		fmt.Fprintln(g.Stderr, "No usage in the completed hours; --now includes the current hour.")
-	}
-	if t, err := admin.Client.CurrentTopology(ctx); err == nil && t.Level > 0 && t.Level < feature.Billing {
-		fmt.Fprintf(g.Stderr, "Only message requests are counted. For other requests, %v.\n",
-			&metadata.LevelError{Level: feature.Billing})
 	}
 	return c.show(g.Stdout, used)
 }

@@ -13,7 +13,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // CellCommand are the commands about cells.
@@ -304,8 +303,7 @@ func (c *cellRemoveCommand) Run(g *cli.Global) error {
 // lostAfter is how long the managers of a cell must have been silent before it is given up.
 const lostAfter = 30 * time.Second
 
-// lose removes a cell whose machines are lost. Below the level at which that is possible, it lets the level rise
-// without the cell (metadata/server, cellsSupport).
+// lose removes a cell whose machines are lost.
 func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *access.Admin) error {
 	status, err := admin.Client.Status(ctx)
 	if err != nil {
@@ -319,16 +317,8 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 	case cell.State == catalog.CellRemoved: // by an earlier attempt, which got no answer
 	case cell.ID == catalog.FirstCell || silence(status, cell, admin.Host.Clock.Now()) < lostAfter:
 		return fmt.Errorf("%s is not considered lost until its managers have been unreachable for %v", c.ID, lostAfter)
-	case status.Level >= feature.IdempotentHostCommands:
+	default:
 		from = cell.State
-	case cell.State != catalog.CellEvacuating:
-		if err := decideOn(ctx, admin, c.ID, catalog.CellEvacuating, false); err != nil {
-			return err
-		}
-	}
-	if status.Level < feature.LostCells {
-		return cli.Unavailable("%s can be removed once the cluster has level %d. Run the command again then; "+
-			"chasqui status shows what the level is waiting for", c.ID, feature.LostCells)
 	}
 	change := catalog.CellChange{ID: c.ID, From: from, To: catalog.CellRemoved, Lost: true}
 	if err := admin.Client.ChangeCell(ctx, change); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"regexp"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -77,7 +75,7 @@ func (c *cellAddCommand) Run(g *cli.Global) error {
 		}
 	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		lines, err := c.add(ctx, admin, g.Stderr)
+		lines, err := c.add(ctx, admin)
 		if err != nil {
 			return err
 		}
@@ -94,7 +92,7 @@ func (c *cellAddCommand) Run(g *cli.Global) error {
 }
 
 // add invites the machines that have no key yet.
-func (c *cellAddCommand) add(ctx context.Context, admin *access.Admin, notes io.Writer) ([]cellHost, error) {
+func (c *cellAddCommand) add(ctx context.Context, admin *access.Admin) ([]cellHost, error) {
 	port, err := portOf(admin)
 	if err != nil {
 		return nil, err
@@ -118,12 +116,8 @@ func (c *cellAddCommand) add(ctx context.Context, admin *access.Admin, notes io.
 		case at < 0:
 		case keys.Keys[at].Fingerprint != "":
 			line.Joined = true
-		case status.Level >= feature.IdempotentHostCommands: // the token of an earlier attempt may be on its way, or lost
+		default: // the token of an earlier attempt may be on its way, or lost
 			keeps = append(keeps, keys.Keys[at].Secret)
-		default:
-			if _, err := fmt.Fprintf(notes, "the earlier token of %s is no longer valid\n", name); err != nil {
-				return nil, err
-			}
 		}
 		if !line.Joined {
 			peer := rpc.Peer{Role: secure.ManagerRoles, ID: name}

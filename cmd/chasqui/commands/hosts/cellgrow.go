@@ -10,7 +10,6 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 type cellGrowCommand struct {
@@ -26,8 +25,7 @@ func (*cellGrowCommand) Help() string {
 partitions. Partitions also migrate there from busy or crowded slots. Leaderless queues stay where they are.
 
 The new slots wait until three backend hosts are reachable, or all of them if there are fewer. They also wait if, with
-some hosts down, most of their replicas would be in one data center. After an upgrade, first wait until the cluster's
-level (its protocol version) has risen.
+some hosts down, most of their replicas would be in one data center.
 
 Example: use 12 backend hosts, each of which leads two slots.
 
@@ -39,14 +37,6 @@ func (c *cellGrowCommand) Run(g *cli.Global) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		asked, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 		defer cancel()
-		status, err := admin.Client.Status(asked)
-		if err != nil {
-			return err
-		}
-		if status.Level < feature.CellGrowth {
-			return cli.Unavailable("adding slots to a cell requires level %d, and the installation has level %d: "+
-				"chasqui status shows what the level is waiting for", feature.CellGrowth, status.Level)
-		}
 		if _, err := findCell(asked, admin, c.ID); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -39,7 +39,7 @@ func (c *cluster) Call(_ context.Context, address string, m rpc.Method, _ []byte
 		return nil, fmt.Errorf("%w: connection refused", rpc.ErrNotSent)
 	}
 	member := metadata.MemberStatus{ID: address, StartedMs: c.started.UnixMilli()}
-	status := metadata.Status{AnsweredBy: address, Level: feature.LostCells, Members: []metadata.MemberStatus{member}}
+	status := metadata.Status{AnsweredBy: address, Level: level.Newest, Members: []metadata.MemberStatus{member}}
 	var topology metadata.Topology
 	for _, id := range stored {
 		topology.Hosts = append(topology.Hosts, metadata.HostView{ID: id})
@@ -130,7 +130,7 @@ func TestACellIsLostOnlyAfterASilence(t *testing.T) {
 		require.Empty(t, c.changed)
 		time.Sleep(lostAfter)
 		require.NoError(t, remove())
-		require.Len(t, c.changed, 2, "it is evacuated first")
+		require.Len(t, c.changed, 1, "it is removed in one step")
 		c.state = catalog.CellRemoved
 		require.NoError(t, remove(), "an operator repeats it")
 	})

@@ -13,7 +13,6 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -196,7 +195,7 @@ func (c *inviteCommand) rolesOfMachine(status *metadata.Status, keys *metadata.H
 	}
 	switch {
 	case c.isTiebreaker(status, keys):
-		return secure.TiebreakerRoles, tiebreakerJoins(c.ID, status, keys)
+		return secure.TiebreakerRoles, tiebreakerJoins(c.ID, keys)
 	case c.Roles == metadataToo || status.IsMetadataHost(c.ID) || wasMetadata:
 		return secure.FounderRoles, nil
 	case slices.ContainsFunc(keys.Keys, func(k *catalog.HostKey) bool {
@@ -228,10 +227,6 @@ func metadataHostJoins(status *metadata.Status) error {
 
 // metadataHostsChange returns an error if metadata hosts can neither join nor leave.
 func metadataHostsChange(status *metadata.Status) error {
-	if status.Level < feature.MetadataMembers {
-		return cli.Unavailable("adding or removing metadata hosts requires level %d, and the installation has level %d. "+
-			"If a lost host holds the level back, revoke its key (chasqui host revoke)", feature.MetadataMembers, status.Level)
-	}
 	if slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return len(m.Shards) > 0 }) {
 		return errors.New("the metadata hosts of a cluster with --shards have fixed names: replace a lost host with one " +
 			"of the same name")

@@ -17,7 +17,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/memdisk"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
@@ -44,7 +44,7 @@ type machines struct {
 
 func newMachines(t *testing.T, voters ...string) *machines {
 	m := &machines{t: t, catalog: catalog.New(), voters: voters, lost: []string{"l"}}
-	m.catalog.Level = feature.IdempotentHostCommands
+	m.catalog.Level = level.Newest
 	for _, id := range append(slices.Clone(voters), "e") {
 		role := secure.FounderRoles
 		if id == "e" {
@@ -220,7 +220,7 @@ func (m *machines) invite(ctx context.Context, id, roles string) (token string, 
 
 func cellAdd(id string, hosts ...string) command {
 	return func(ctx context.Context, m *machines) error {
-		_, err := (&cellAddCommand{ID: id, Hosts: hosts, Valid: time.Hour}).add(ctx, m.admin, io.Discard)
+		_, err := (&cellAddCommand{ID: id, Hosts: hosts, Valid: time.Hour}).add(ctx, m.admin)
 		return err
 	}
 }
@@ -357,7 +357,7 @@ func TestARepeatedCellAddWithdrawsNoToken(t *testing.T) {
 		m := after(t, "a b c")
 		add := func() []cellHost {
 			c := &cellAddCommand{ID: "cell-2", Hosts: []string{"x", "y", "z"}, Valid: time.Hour}
-			lines, err := c.add(t.Context(), m.admin, io.Discard)
+			lines, err := c.add(t.Context(), m.admin)
 			require.NoError(t, err)
 			return lines
 		}
@@ -399,11 +399,9 @@ func TestAnInvitedMachineKeepsItsRoles(t *testing.T) {
 	}
 }
 
-// Below feature.IdempotentHostCommands nothing else keeps the number of metadata hosts.
 func TestRevokeSaysHowAMetadataHostReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := after(t, "a b c d f")
-		m.catalog.Level = feature.IdempotentHostCommands - 1
 		var said strings.Builder
 		for _, id := range []string{"d", "e"} {
 			require.NoError(t, (&revokeCommand{ID: id}).revoke(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: &said},

@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chasqui/cmd/chasqui/cli"
 	"chasqui/metadata"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -23,11 +21,7 @@ func (c *inviteCommand) isTiebreaker(status *metadata.Status, keys *metadata.Hos
 }
 
 // tiebreakerJoins returns why a machine cannot become a tiebreaker, or nil.
-func tiebreakerJoins(id string, status *metadata.Status, keys *metadata.HostKeys) error {
-	if status.Level < feature.Tiebreakers {
-		return cli.Unavailable("a tiebreaker requires level %d, and the installation has level %d: upgrade all hosts, "+
-			"and wait until the level has risen", feature.Tiebreakers, status.Level)
-	}
+func tiebreakerJoins(id string, keys *metadata.HostKeys) error {
 	other, keyrings := "", []string{}
 	for _, k := range keys.Keys {
 		switch {

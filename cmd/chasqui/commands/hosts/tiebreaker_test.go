@@ -7,15 +7,11 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/secure"
 )
 
 func TestALostTiebreakerIsReplacedByATiebreaker(t *testing.T) {
 	m := newMachines(t, "a", "b", "c")
-	_, err := m.invite(t.Context(), "d", "tiebreaker")
-	require.ErrorContains(t, err, "a tiebreaker requires level 11")
-	m.catalog.Level = feature.Tiebreakers
 	for _, step := range [][2]string{{"tiebreaker", secure.TiebreakerRoles}, {"all", secure.TiebreakerRoles},
 		{metadataToo, secure.FounderRoles}, {"all", secure.FounderRoles}} {
 		require.NoError(t, hostRevoke("c")(t.Context(), m))
@@ -26,11 +22,10 @@ func TestALostTiebreakerIsReplacedByATiebreaker(t *testing.T) {
 }
 
 func TestASecondTiebreakerNeedsTwoMachinesWithTheKeyring(t *testing.T) {
-	status := &metadata.Status{Level: feature.Tiebreakers}
 	keys := &metadata.HostKeys{Keys: []*catalog.HostKey{{ID: "a", Role: secure.FounderRoles},
 		{ID: "b", Role: secure.TiebreakerRoles}}}
-	require.NoError(t, tiebreakerJoins("b", status, keys), "its invitation is repeated")
-	require.ErrorContains(t, tiebreakerJoins("c", status, keys), "b is already a tiebreaker")
+	require.NoError(t, tiebreakerJoins("b", keys), "its invitation is repeated")
+	require.ErrorContains(t, tiebreakerJoins("c", keys), "b is already a tiebreaker")
 	keys.Keys = append(keys.Keys, &catalog.HostKey{ID: "d", Role: secure.FounderRoles})
-	require.NoError(t, tiebreakerJoins("c", status, keys))
+	require.NoError(t, tiebreakerJoins("c", keys))
 }

@@ -110,9 +110,7 @@ committed then take their place.
 The command fails while the clock of the last remaining host is more than 30 seconds ahead of most others, because
 that clock alone will decide when messages expire.
 
-If several replicas are left, such as two of five, the slot keeps them all, and continues from the most recent. If the
-cluster's level (protocol version) is below 10, do not restart their hosts before you run this command. Otherwise the
-log of a deposed leader may win.
+If several replicas are left, such as two of five, the slot keeps them all, and continues from the most recent.
 
 If the lost entries include the migration of a partition into the slot, that partition is empty afterwards. The slot
 that it came from still has the messages if it has also lost its own record of the migration. That slot keeps them for

@@ -33,11 +33,7 @@ func (c *deadLetterRedriveCommand) moveShown(ctx context.Context, g *cli.Global,
 			break
 		}
 		read += len(page)
-		messages, err := received(page)
-		if err != nil {
-			return moved, err
-		}
-		chosen, err := m.chosen(ctx, messages)
+		chosen, err := m.chosen(ctx, received(page))
 		if err != nil {
 			return moved, err
 		}
@@ -65,15 +61,11 @@ func (c *deadLetterRedriveCommand) moveShown(ctx context.Context, g *cli.Global,
 }
 
 // received returns the visible ones of shown messages as if they had been received.
-func received(page []peek.Message) (messages []types.Message, err error) {
+func received(page []peek.Message) (messages []types.Message) {
 	for i := range page {
 		m := &page[i]
 		if m.State != "visible" || m.Locked {
 			continue
-		}
-		if m.ReceiptHandle == "" {
-			return nil, errors.New("the frontend runs an earlier version, which does not return receipt handles: upgrade it, " +
-				"or use the console")
 		}
 		message := types.Message{
 			MessageId: &m.ID, Body: &m.Body, ReceiptHandle: &m.ReceiptHandle,
@@ -89,5 +81,5 @@ func received(page []peek.Message) (messages []types.Message, err error) {
 		}
 		messages = append(messages, message)
 	}
-	return messages, nil
+	return messages
 }

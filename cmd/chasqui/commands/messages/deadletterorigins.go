@@ -26,8 +26,7 @@ const (
 	sourceAttribute = string(types.MessageSystemAttributeNameDeadLetterQueueSourceArn)
 )
 
-// originsOf returns whose messages a dead-letter queue may have. Other services and earlier versions tell only which
-// queues name it now.
+// originsOf returns whose messages a dead-letter queue may have. Other services tell only which queues name it now.
 func originsOf(ctx context.Context, c *access.Connection, url *string) (names []string, err error) {
 	attributes, err := c.Attributes(ctx, url, originsAttribute)
 	if cli.ExitCode(err, 0) == cli.ExitUnavailable {

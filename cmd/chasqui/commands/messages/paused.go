@@ -29,7 +29,7 @@ func (c *deadLetterRedriveCommand) notePausedTargets(ctx context.Context, g *cli
 	targets := []string{c.To}
 	if from, err := service.QueueURL(ctx, c.Queue); err == nil && c.To == "" {
 		attributes, _ := service.Attributes(ctx, from, redriveTargetsAttribute)
-		if json.Unmarshal([]byte(attributes[redriveTargetsAttribute]), &targets) != nil { // an earlier version
+		if json.Unmarshal([]byte(attributes[redriveTargetsAttribute]), &targets) != nil { // the service has not told
 			targets, _ = originsOf(ctx, service, from)
 		}
 	}

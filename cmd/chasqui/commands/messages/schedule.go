@@ -20,7 +20,6 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
-	"chasqui/metadata/catalog"
 )
 
 // ScheduleCommand are the commands about messages that a queue sends again and again.
@@ -172,12 +171,11 @@ func forbidLongDelays(ctx context.Context, c *access.Connection, url *string, pe
 	return nil
 }
 
-// scheduleFlags say which queue's schedules are meant. --data can name the service too. The other flags of a cluster
-// matter only for frontends of level 7.
+// scheduleFlags say which queue's schedules are meant. --data can name the service too.
 type scheduleFlags struct {
-	Queue                string `help:"Name or URL of the queue." required:"" complete:"queue" placeholder:"QUEUE"`
-	cli.ClusterFlags     `embed:""`
-	access.FrontendFlags `embed:""`
+	Queue            string `help:"Name or URL of the queue." required:"" complete:"queue" placeholder:"QUEUE"`
+	cli.ClusterFlags `embed:""`
+	Control          []cli.Address `group:"connection" help:"Has no effect." hidden:""` // scripts may pass it
 }
 
 // find returns the schedules of a queue.
@@ -192,10 +190,6 @@ func (f *scheduleFlags) find(
 		return nil, nil, nil, err
 	}
 	attributes, err := c.Attributes(ctx, url, schedulesAttribute)
-	if access.HasCode(err, "InvalidAttributeName") && s.ServedBy(g, selected, &f.ClusterFlags) {
-		found, err = f.peekSchedules(ctx, g, *url)
-		return c, url, found, err
-	}
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -203,20 +197,6 @@ func (f *scheduleFlags) find(
 		return nil, nil, nil, fmt.Errorf("schedules of %s: %w", f.Queue, err)
 	}
 	return c, url, found, nil
-}
-
-// peekSchedules finds the schedules at a frontend of level 7, which lacks schedulesAttribute.
-func (f *scheduleFlags) peekSchedules(ctx context.Context, g *cli.Global, url string) ([]peek.Schedule, error) {
-	admin, err := access.Open(g, &f.ClusterFlags)
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Close()
-	page := func(after map[int]uint64) ([]peek.Message, error) {
-		return look(ctx, admin, &f.FrontendFlags,
-			&peek.Request{Account: access.AccountOf(url), Queue: access.QueueName(url), After: after, Most: peekMax})
-	}
-	return peek.Schedules(catalog.PartitionsMax, admin.Host.Clock.Now(), page)
 }
 
 type scheduleListCommand struct {

@@ -29,7 +29,7 @@ func (f *filterChange) takesFrom(other *filterChange) bool {
 }
 
 // changeFilters changes filters of one topic. Each subscriber first gets the messages of its old and its new filter.
-// AWS and earlier levels cannot join all filters. Such subscribers change while the others have both filters.
+// AWS cannot join all filters. Such subscribers change while the others have both filters.
 func changeFilters(ctx context.Context, c *access.Connection, changes []filterChange, dryRun bool) (err error) {
 	var narrow, wide []*filterChange
 	for _, ofScope := range []bool{true, false} { // so a refusal comes before any change

@@ -23,17 +23,14 @@ type counter func(ctx context.Context, url string) (counts, error)
 func countEach(c *access.Connection) counter {
 	const inFlight, delayed = visibleAttribute + "NotVisible", visibleAttribute + "Delayed"
 	names := []types.QueueAttributeName{visibleAttribute, inFlight, delayed, storedAttribute, capAttribute}
-	var unknown [len(counts{})]atomic.Bool // earlier releases lack the last names
+	var onlySQS atomic.Bool // the service has rejected chasqui's attributes
 	return func(ctx context.Context, url string) (counts, error) {
-		for last := len(names) - 1; names[last] != delayed; last-- {
-			if unknown[last].Load() {
-				continue
-			}
-			got, err := ownAttributes(ctx, c, &url, names[:last+1]...)
+		if !onlySQS.Load() {
+			got, err := ownAttributes(ctx, c, &url, names...)
 			if got != nil || err != nil {
 				return counts{got[visibleAttribute], got[inFlight], got[delayed], got[storedAttribute], got[capAttribute]}, err
 			}
-			unknown[last].Store(true)
+			onlySQS.Store(true)
 		}
 		got, err := c.Count(ctx, url)
 		return counts{got[0], got[1], got[2]}, err

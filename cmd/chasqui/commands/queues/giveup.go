@@ -20,7 +20,6 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 type giveUpCommand struct {
@@ -74,14 +73,6 @@ func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		ctx, cancel := context.WithTimeout(ctx, giveUpTimeout)
 		defer cancel()
-		topology, err := admin.Client.CurrentTopology(ctx)
-		if err != nil {
-			return err
-		}
-		if topology.Level < feature.GiveUpSegments {
-			return cli.Unavailable("lost messages can be inspected once all hosts have run this version for ten minutes; " +
-				"chasqui status shows their versions")
-		}
 		record, err := admin.Client.GetQueue(ctx, c.Account, c.Name)
 		if errors.Is(err, metadata.ErrNoSuchQueue) {
 			return cli.NotFound("account %s has no queue %s: chasqui queue ls lists its queues", c.Account, c.Name)

@@ -61,7 +61,7 @@ func (c *migrateCommand) Run(g *cli.Global, q *Command) error {
 }
 
 // migrate starts a migration and waits for its end. It starts again if the slot has had an election: an election
-// aborts a migration while the partition is frozen, and on hosts of earlier releases also before that.
+// aborts a migration while the partition is frozen.
 func (c *migrateCommand) migrate(ctx context.Context, clock node.Clock, client migrator) error {
 	before, err := c.start(ctx, client)
 	if err != nil {

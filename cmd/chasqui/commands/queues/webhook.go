@@ -2,7 +2,6 @@ package queues
 
 import (
 	"context"
-	"errors"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
@@ -59,10 +58,6 @@ func presentWebhook(ctx context.Context, connection *access.Connection, url *str
 	const format, hasSecret = webhookPrefix + "Format", webhookPrefix + "HasSecret"
 	question := &sqs.GetQueueAttributesInput{QueueUrl: url, AttributeNames: []types.QueueAttributeName{format, hasSecret}}
 	got, err := connection.GetQueueAttributes(ctx, question)
-	if unknown := new(types.InvalidAttributeName); errors.As(err, &unknown) { // frontends up to level 8 do not tell
-		question.AttributeNames = question.AttributeNames[:1]
-		got, err = connection.GetQueueAttributes(ctx, question)
-	}
 	if err != nil {
 		return access.PresentWebhook{}, err
 	}

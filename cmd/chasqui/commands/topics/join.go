@@ -16,7 +16,7 @@ import (
 func (one *Subscription) Widen(ctx context.Context, c *access.Connection, next *queuefile.Subscription) (bool, error) {
 	ofBody := one.FilterScope == scopeOfBodies
 	parts := slices.Compact(append(partsOf(one.Filter, ofBody), partsOf(next.Filter, next.OfBody)...))
-	joined := []string{listOf("$any", parts...)} // which AWS and earlier levels refuse
+	joined := []string{listOf("$any", parts...)} // which AWS rejects
 	if next.Filter == "" {
 		joined = []string{""}
 	} else if next.OfBody == ofBody {

@@ -23,7 +23,6 @@ import (
 	"chasqui/frontend/services/console/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Command are the commands about topics. They speak the API of SNS, and that of SQS for the queues of subscribers.
@@ -240,9 +239,6 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 				topic.explainPending(record, problem)
 			}
 		}
-	}
-	if status.Level < feature.DeliveryReports {
-		return
 	}
 	if err := topic.addCounts(ctx, admin, found); err != nil {
 		fmt.Fprintln(g.Stderr, "warning:", err)

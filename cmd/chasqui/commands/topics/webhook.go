@@ -51,7 +51,7 @@ func (c *webhookCommand) Run(g *cli.Global, t *Command) error {
 		})
 }
 
-// SetWebhook changes how a topic takes webhooks: in one step, or with earlier versions in the order of the changes.
+// SetWebhook changes how a topic takes webhooks: in one step if the service can, and otherwise in order.
 func SetWebhook(ctx context.Context, c *access.Connection, arn string, changes []access.WebhookChange,
 	unchanged access.Unchanged) error {
 	set := func(name, value string) error {
