@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"chasqui/backend"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
+	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/repair"
 	"chasqui/cmd/chasqui/status"
@@ -101,6 +103,9 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 		if meant := swapped(command, args); meant != "" {
 			return cli.Misused("%w: did you mean %s?", err, meant)
 		}
+		if errors.Is(err, fs.ErrNotExist) && !isServer(command) { // the parser reads the key file of the context
+			noteStoppedServer(ctx, &line.Global)
+		}
 		return misused(command, fmt.Errorf("%w (see: chasqui %s--help)", err,
 			strings.Join(append(wordsOf(command), ""), " ")))
 	}
@@ -128,7 +133,18 @@ func run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 		err = cli.AdviseOnPermissions(err, dataDirectory(ctx))
 		return unfit(err) // whose exit code says whether it may be started again
 	}
+	if err != nil {
+		noteStoppedServer(ctx, &line.Global)
+	}
 	return withCode(err)
+}
+
+// noteStoppedServer calls access.NoteStoppedServer, unless the user has told the command where to connect.
+func noteStoppedServer(ctx *kong.Context, g *cli.Global) {
+	isGiven := func(flag string) bool { return cli.OnCommandLine(ctx, flag) }
+	if g.Context == "" && !slices.ContainsFunc([]string{"endpoint", "data", "metadata"}, isGiven) {
+		access.NoteStoppedServer(g)
+	}
 }
 
 // dataDirectory returns the value of --data, or "" if the command has no such flag.

@@ -5,12 +5,16 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/cmd/chasqui/cli"
 	"chasqui/node/nodetest"
 )
 
@@ -42,7 +46,7 @@ func TestCommandsStayWithAProductionServer(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		require.NotContains(d, d.announce("serve", "production", 9001), "context")
 		require.Contains(d, d.announce("serve", "copy", 9002), "The context local stays with the server at "+
-			"http://127.0.0.1:9001. For this server, add -c local-2")
+			"http://127.0.0.1:9001.\nThe current context is local. For this server, add -c local-2")
 		d.reaches("", 9001)
 		d.reaches("-c local-2", 9002)
 
@@ -79,6 +83,47 @@ func TestAStoppedTrialGivesUpItsContext(t *testing.T) {
 		require.NotContains(d, d.announce("dev", "first", 9001), "The context")
 		d.reaches("", 9001)
 	})
+}
+
+func TestAServerSaysThatTheCurrentContextLeadsElsewhere(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.announce("serve", "first", 9001)
+		d.announce("serve", "second", 9002)
+		d.run("context use local-2")
+		d.stop("first", "second")
+		require.NoError(d, os.RemoveAll("first"))
+		require.Contains(d, d.announce("serve", "third", 9002),
+			"The current context is local-2. For this server, add -c local to commands")
+	})
+}
+
+func TestAFailedCommandNamesTheServerThatRuns(t *testing.T) {
+	g := &cli.Global{Contexts: t.TempDir()}
+	contexts, err := g.OpenContexts(true)
+	require.NoError(t, err)
+	listen := func(name string) net.Listener {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		data := filepath.Join(t.TempDir(), name)
+		server := &cli.Context{Endpoint: "http://" + listener.Addr().String(), Data: data, KeyFile: data + "/root-key"}
+		require.NoError(t, contexts.Save(name, server))
+		return listener
+	}
+	notes := func(flags ...string) string {
+		var stderr strings.Builder
+		args := append([]string{"queue", "create", "orders", "--contexts", g.Contexts}, flags...)
+		require.ErrorContains(t, run(args, io.Discard, &stderr, func(int) {}), "there is no access key")
+		return stderr.String()
+	}
+	first, second := listen("local"), listen("local-2")
+	require.Empty(t, notes(), "both servers run")
+
+	require.NoError(t, first.Close())
+	require.Regexp(t, `context local leads to the server in \S+local, which is not running.*context use local-2`, notes())
+	require.Empty(t, notes("-c", "local"), "the user has chosen the stopped server")
+
+	require.NoError(t, second.Close())
+	require.Empty(t, notes(), "no server runs")
 }
 
 func TestAServerKeepsAContextThatTheUserHasAdded(t *testing.T) {

@@ -36,6 +36,12 @@ func splitURL(text string) (address, path string) {
 	return net.JoinHostPort(host, cmp.Or(parsed.Port(), defaultPort)), strings.TrimSuffix(parsed.Path, "/") + "/"
 }
 
+// DialAddress returns the HOST:PORT to which commands on this machine connect.
+func (c *Context) DialAddress() string {
+	address, _ := splitURL(c.Endpoint)
+	return cmp.Or(c.Shortcut, address)
+}
+
 // Endpoints returns all URLs at which the service of a context is known. Some may be empty.
 func (c *Context) Endpoints() []string {
 	endpoints := []string{c.Endpoint, c.ServiceURL}

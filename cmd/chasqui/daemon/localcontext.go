@@ -30,7 +30,7 @@ const (
 type savedContext struct {
 	// option is what commands need to select the context, such as " -c local-2". It is "" for the current context.
 	option string
-	// note is a line about the context "local", or "" if no other server has used it.
+	// note has lines about what happened to the context "local", and about how to select the server. It may be "".
 	note string
 }
 
@@ -87,6 +87,8 @@ func saveContext(host node.Host, g *cli.Global, server *cli.Context) (saved save
 	}
 	if name != current {
 		saved.option = " -c " + name
+		saved.note += fmt.Sprintf("The current context is %s. For this server, add -c %s to commands, "+
+			"or run: %s context use %[2]s\n", current, name, os.Args[0])
 	}
 	return saved, nil
 }
@@ -177,8 +179,7 @@ func takeName(contexts *cli.Contexts, names []localName, server *cli.Context) (n
 		if name, err = spareName(names, server); err != nil {
 			return "", "", err
 		}
-		note = fmt.Sprintf("The context %s stays with the server at %s. For this server, add -c %s to commands, "+
-			"or run: %s context use %[3]s\n", local.name, local.context.Endpoint, name, os.Args[0])
+		note = fmt.Sprintf("The context %s stays with the server at %s.\n", local.name, local.context.Endpoint)
 	}
 	return name, note, contexts.Save(name, server)
 }
