@@ -11,7 +11,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 
@@ -27,6 +26,7 @@ type fakeSource struct {
 	managed    *Topology // that of the managers of another cell
 	err        error
 	hold       chan struct{} // if not nil: answers wait until it is closed
+	lags       bool          // recentQueue is slow, and never learns of a change
 	gets       int
 	topologies int
 }
@@ -55,8 +55,12 @@ func (s *fakeSource) GetQueue(ctx context.Context, _, name string) (*catalog.Que
 	}
 }
 
-// recentQueue is slow, and never learns of a change.
-func (s *fakeSource) recentQueue(_ context.Context, key QueueKey) (*catalog.Queue, error) {
+func (s *fakeSource) recentQueue(ctx context.Context, key QueueKey) (*catalog.Queue, error) {
+	var lags bool
+	s.set(func() { lags = s.lags })
+	if !lags {
+		return s.GetQueue(ctx, key.Account, key.Name)
+	}
 	time.Sleep(time.Second)
 	return version(key.Name, 5), nil
 }
@@ -218,7 +222,7 @@ func TestCacheRefreshesBehindTheCaller(t *testing.T) {
 
 func TestOnlyRefreshesDoWithoutABarrier(t *testing.T) {
 	testCache(t, func(t *testing.T, c *Cache, s *fakeSource) {
-		s.set(func() { s.topology = &Topology{Version: 99, Level: feature.RecentQueues} })
+		s.set(func() { s.lags = true })
 		for range 10 {
 			time.Sleep(2 * DefaultCacheConfig().RefreshAfter)
 			mustGet(t, c, "q")

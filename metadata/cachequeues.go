@@ -12,7 +12,6 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // This file is the part of Cache that holds the records of queues. A lookup that finds a record returns it at once, and
@@ -102,11 +101,7 @@ func (c *Cache) cached(key QueueKey) (q *catalog.Queue, tooOld, ok bool) {
 	found, failedAt, ok := c.queues.lookup(key)
 	stale := ok && node.Since(c.host.Clock, found.attemptedAt) >= c.cfg.RefreshAfter
 	if stale && c.queues.fetchCount() < refreshesMax {
-		consistency := linearizableRead
-		if c.Level() >= feature.RecentQueues { // earlier releases of the service have no relaxed reads
-			consistency = relaxedRead
-		}
-		c.startFetch(key, consistency)
+		c.startFetch(key, relaxedRead)
 	}
 	tooOld = c.isTooOld(found.confirmedAt, failedAt)
 	return found.queue, ok && tooOld, ok

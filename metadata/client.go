@@ -130,8 +130,7 @@ func (c *Client) WithdrawPurge(ctx context.Context, record *catalog.Queue) error
 	return err
 }
 
-// NoteRemoval records in the audit trail that an operator has removed a message from the queue with this record. It
-// needs the feature level feature.Removals.
+// NoteRemoval records in the audit trail that an operator has removed a message from the queue with this record.
 func (c *Client) NoteRemoval(ctx context.Context, record *catalog.Queue, removal catalog.Removal) error {
 	_, err := c.changeQueue(ctx, "note the removal of a message from", &catalog.Command{
 		Kind: catalog.KindNoteRemoval, Account: record.Account, Name: record.Name, Removal: removal,

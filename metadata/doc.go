@@ -37,8 +37,8 @@
 //
 // # Conventions
 //
-// The feature level is the protocol version on which all hosts have agreed. A constant such as feature.Cells is the
-// level from which a feature, or a field of a message, may be used.
+// The feature level is the protocol version on which all hosts have agreed. A constant such as feature.ClockJumps is
+// the level from which a feature, or a field of a message, may be used.
 //
 // A Fields method both encodes and decodes a message (package node/msgpack). Its call of Begin takes the number of
 // fixed fields, and one boolean for each optional field, which says whether to write that field. The optional fields

@@ -15,8 +15,6 @@ import (
 // This file has the heartbeats of the hosts at the edge of the cluster: frontends and load balancers. Balancers
 // discover the frontends through them. Frontends also use them to exchange a little soft state, such as their shares of
 // rate limits. The metadata hosts keep all this only in memory.
-//
-// A constant such as feature.Logouts is the protocol version that the whole cluster must have before a field is sent.
 
 const (
 	// EdgeMax is the largest number of frontends and balancers that the metadata service knows.
@@ -65,12 +63,11 @@ type EdgeInfo struct {
 	// Demands has the request rate at this frontend for each account with a rate limit, in requests per second. A large
 	// request counts more than once (see meter.Cost).
 	Demands AccountAmounts
-	// Served has the frontend's recent request counts (feature.ServedReports).
+	// Served has the frontend's recent request counts.
 	Served Served
-	// Logouts has the web console sessions that the frontend knows to be logged out (feature.Logouts).
+	// Logouts has the web console sessions that the frontend knows to be logged out.
 	Logouts Logins
-	// Declines has the background duties that the frontend asks others to take over (feature.DeclinedDuties). In an
-	// EdgeView it is left empty, so that the command-line tools of earlier releases can still decode the view.
+	// Declines has the background duties that the frontend asks others to take over. It is empty in an EdgeView.
 	Declines Declines
 }
 

@@ -13,8 +13,6 @@ import (
 // This file has the heartbeat of a backend host, and the response to it. The heartbeat registers the host, and reports
 // the Raft status of its replica of each slot (a Raft group that stores partitions of many queues). The response says
 // whether the host is accepted, and which replicas it must run. registrar.go sends the heartbeats.
-//
-// A constant such as feature.LastTerms is the protocol version that the whole cluster must have before a field is sent.
 
 // HeartbeatInfo describes a backend host. The host sends it to every metadata host twice a second.
 type HeartbeatInfo struct {
@@ -32,13 +30,13 @@ type HeartbeatInfo struct {
 	// the process only if it is sure to have the latest registrations. A lagging metadata host might otherwise accept a
 	// data directory that has been replaced.
 	Accepted bool
-	// Groups has the Raft status of each replica on the host. In each element, Group is the slot's number, and LastTerm
-	// (the term of the last log entry) is 0 below feature.LastTerms.
+	// Groups has the Raft status of each replica on the host. In each element, Group is the slot's number.
 	Groups []replicas.Status
 	// Problems are the host's current health problems.
 	Problems hoststatus.Problems
 	Vitals   hoststatus.Vitals
-	// ClockMs is the host's wall clock, in ms since 1970. It is 0 below feature.HeartbeatClocks.
+	// ClockMs is the host's wall clock, in ms since 1970. A host of level 12 sends 0 until it knows the
+	// cluster's level.
 	ClockMs int64
 }
 

@@ -19,7 +19,7 @@ import (
 // ErrUnknownOutcome.
 //
 // If the same ID already has an open invitation, the tokens of that invitation become invalid. To keep them valid, pass
-// that invitation's HostKey.Secret as keptSecret. That needs the feature level feature.IdempotentHostCommands.
+// that invitation's HostKey.Secret as keptSecret.
 func (c *Client) Invite(ctx context.Context, token *secure.Token, lifetime time.Duration, keptSecret ...[]byte) error {
 	// In a command, ExpiresMs is a duration, to which the catalog adds its own time.
 	return c.changeHosts(ctx, "invite "+token.ID, catalog.KindInviteHost, catalog.HostKey{
@@ -87,8 +87,7 @@ func (h *HostKeys) Fields(f *msgpack.Fields) {
 	}
 }
 
-// withFormer is the body of a request that asks for HostKeys.Former too. Clients of earlier releases cannot decode that
-// field. They send an empty body, and get a response without it.
+// withFormer is the body of MethodListHosts. A host of level 12 omits HostKeys.Former if the body is empty.
 const withFormer = "former"
 
 // HostKeys returns all keys of hosts and operators, and the open invitations. Error: ErrUnavailable.

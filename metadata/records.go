@@ -60,7 +60,7 @@ func (c *Client) SubscriptionsTo(ctx context.Context,
 }
 
 // SubscriptionsRequest asks for one page of subscriptions. The name in After selects both the topic and the page; see
-// catalog.Catalog.Subscriptions. Endpoint may be set only from the level feature.EndpointLookups on.
+// catalog.Catalog.Subscriptions.
 type SubscriptionsRequest struct {
 	After    QueueKey
 	Endpoint string

@@ -142,10 +142,7 @@ func (s *Status) Disagreement() string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	// The reader may be a command-line tool of an earlier release. It gets only the optional fields that it can decode.
-	withBackupMs := s.BackupMs != 0 && f.ReaderKnows(feature.CatalogBackups)
-	withDestinations := len(s.BackupDestinations) > 0 && f.ReaderKnows(feature.BackupReports)
-	optional := f.Begin(12, len(s.Cells) > 0, withBackupMs, withDestinations)
+	optional := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0, len(s.BackupDestinations) > 0)
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
@@ -203,7 +200,7 @@ func (s *Status) levelNoteFor(f *msgpack.Fields) *string {
 // Fields implements msgpack.Record.
 func (m *MemberStatus) Fields(f *msgpack.Fields) {
 	withProblems := len(m.Problems) > 0 && f.ReaderKnows(feature.MemberProblems)
-	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "" && f.ReaderKnows(feature.WholeCopies), withProblems)
+	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "", withProblems)
 	f.String(&m.ID, catalog.HostIDBytesMax)
 	f.String(&m.Address, catalog.AddressBytesMax)
 	f.Bool(&m.Reachable)

@@ -2,8 +2,6 @@ package catalog
 
 import (
 	"math"
-
-	"chasqui/node/level/feature"
 )
 
 // This file defines the attributes of a queue: those of SQS, and chasqui's extensions. The struct Attributes holds
@@ -180,8 +178,7 @@ type Attribute struct {
 	// needsLeader rules the attribute out for leaderless queues, and needsOnePartition for queues with several partitions.
 	// exclusionTable has further restrictions.
 	needsLeader, needsOnePartition bool
-	// level is the lowest feature level (the protocol version on which all hosts agree) that allows the attribute.
-	level    int
+
 	bytesMax int // bounds a stored string; 0 means attributeTextBytesMax
 }
 
@@ -254,49 +251,45 @@ var attributeTable = withFieldIndexes([]Attribute{
 	{Name: "Seek", isAction: true, parse: parsePosition, Form: positionForm, Examples: examplePositions,
 		Help: "moves the consumer group to this position in its log, as `chasqui log seek` does"},
 	{Name: attributeNameReplication, defaultValue: ReplicateLeader, ImmutableReason: fixedAtCreation,
-		Values: []string{ReplicateLeader, ReplicateLeaderless, ReplicateAsynchronous}, level: feature.ReplicationModes,
-		Help: "the [replication mode](replication-modes.md)"},
-	{Name: attributeNameTopic, secret: true, bytesMax: topicTextBytesMax, level: feature.Topics},
+		Values: []string{ReplicateLeader, ReplicateLeaderless, ReplicateAsynchronous},
+		Help:   "the [replication mode](replication-modes.md)"},
+	{Name: attributeNameTopic, secret: true, bytesMax: topicTextBytesMax},
 
-	{Name: "Paused", needsLeader: true, level: feature.FlowControl,
+	{Name: "Paused", needsLeader: true,
 		Help: "[stops deliveries](queues.md#limit-the-rate-of-consumers) but still accepts sends, like `chasqui queue " +
 			"pause`"},
-	{Name: "RetryDelay", Max: visibilitySecondsMax, Unit: Seconds, needsLeader: true, level: feature.FlowControl,
+	{Name: "RetryDelay", Max: visibilitySecondsMax, Unit: Seconds, needsLeader: true,
 		Help: "delay before a failed message is delivered again. It doubles with each failure"},
 	{Name: "MaximumRetryDelay", Min: 1, Max: visibilitySecondsMax, Unit: Seconds, defaultValue: 3600, needsLeader: true,
-		level: feature.FlowControl,
-		Help:  "upper limit of the retry delay"},
+		Help: "upper limit of the retry delay"},
 	{Name: "ReceiveRate", parse: parseReceiveRate, Form: rateForm, Examples: []string{"14/s", "100/m", "3/h"},
-		needsLeader: true, needsOnePartition: true, level: feature.FlowControl,
+		needsLeader: true, needsOnePartition: true,
 		Help: "maximum delivery rate across all consumers. Needs one partition. Not set: no limit"},
-	{Name: "GroupConcurrency", Max: 120_000, needsLeader: true, needsOnePartition: true, level: feature.FlowControl,
+	{Name: "GroupConcurrency", Max: 120_000, needsLeader: true, needsOnePartition: true,
 		Help: "maximum number of messages in flight per message group. Needs one partition. 0: no limit"},
-	{Name: "MaximumDelay", Max: 3653 * daySeconds, Unit: Seconds, needsLeader: true, level: feature.FlowControl,
+	{Name: "MaximumDelay", Max: 3653 * daySeconds, Unit: Seconds, needsLeader: true,
 		Help: "the [longest delay](schedules.md) that a producer may give a message. 0: 15 minutes"},
-	{Name: attributeNameSourceURL, level: feature.Sources,
+	{Name: attributeNameSourceURL,
 		Help: "[remote queue](moving.md) whose messages are imported, if the operator allows its address (`--push-allow`)"},
-	{Name: "SourceKey", secret: true, level: feature.Sources,
+	{Name: "SourceKey", secret: true,
 		Help: "write only: access key for the queue at `SourceUrl`, as `ACCESSKEYID:SECRET`. Required for the import"},
-	{Name: attributeNamePushKey, secret: true, level: feature.Sources,
+	{Name: attributeNamePushKey, secret: true,
 		Help: "write only: access key for the queue at `PushUrl`, as `ACCESSKEYID:SECRET`"},
-	{Name: "WebhookSecret", secret: true, level: feature.Webhooks,
+	{Name: "WebhookSecret", secret: true,
 		Help: "write only: the secret with which services [post webhooks](webhooks.md)"},
-	{Name: "WebhookFormat", defaultValue: WebhookBody, level: feature.Webhooks,
+	{Name: "WebhookFormat", defaultValue: WebhookBody,
 		Values: []string{WebhookBody, WebhookS3, WebhookStandard, WebhookGitHub, WebhookStripe},
 		Help:   "the [format of webhooks](webhooks.md#formats), and how they are signed"},
 	{Name: "WebhookHeaders", parse: parseHeaders, Form: headersForm, Examples: []string{"X-GitHub-Event", "A,B-2"},
-		level: feature.Webhooks, Help: "headers that become message attributes, up to seven"},
+		Help: "headers that become message attributes, up to seven"},
 	{Name: "SourceRegion", parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
-		level: feature.SourceOptions,
-		Help:  "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
+		Help: "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
 	{Name: "PushRegion", parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
-		level: feature.SourceOptions,
-		Help:  "region of the queue at `PushUrl`. Not set: the region in the URL's host, or us-east-1"},
+		Help: "region of the queue at `PushUrl`. Not set: the region in the URL's host, or us-east-1"},
 	{Name: "SourceLook", isAction: true, Min: 1, Max: math.MaxInt, Form: "It must be a Unix time in seconds.",
-		level: feature.SourceOptions,
 		Help: "`chasqui move end` sets it to the current time. This pauses markers, so that the source can " +
 			"become empty"},
-	{Name: attributeNamePushBatchSize, Min: 1, Max: pushBatchMax, level: feature.PushBatchSize,
+	{Name: attributeNamePushBatchSize, Min: 1, Max: pushBatchMax,
 		Form: "It must be a number of messages from 1 to 10.",
 		Help: "maximum number of messages in one push, like the `BatchSize` of a Lambda event source mapping. Not " +
 			"set: 10. The format `body` allows only 1"},

@@ -37,7 +37,7 @@ type Backups struct {
 	// Turns is the lease for dated backups, with the times of the latest backups in each destination.
 	Turns BackupTurns
 	// Written has the latest backups that this cluster has made, and Reports the results of inspections of the
-	// destinations. In both lists the newest entry is first (feature.BackupReports).
+	// destinations. In both lists the newest entry is first.
 	Written []WrittenBackup
 	Reports []BackupReport
 	// Keyring says which copies of the keyring exist (feature.BackupPassphrases).
@@ -57,12 +57,8 @@ const filledBytesMax = 512 << 10
 
 // Fields implements msgpack.Record.
 func (b *Backups) Fields(f *msgpack.Fields) {
-	// An optional field is written only if it is set, and the reader's release can decode it.
-	withTurns := b.Turns.Version != 0 && f.ReaderKnows(feature.DatedBackups)
-	withWritten := len(b.Written) > 0 && f.ReaderKnows(feature.BackupReports)
-	withReports := len(b.Reports) > 0 && f.ReaderKnows(feature.BackupReports)
 	withKeyring := !b.Keyring.isEmpty() && f.ReaderKnows(feature.BackupPassphrases)
-	optional := f.Begin(6, withTurns, withWritten, withReports, withKeyring)
+	optional := f.Begin(6, b.Turns.Version != 0, len(b.Written) > 0, len(b.Reports) > 0, withKeyring)
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.RestoredID)
 	f.Int64(&b.RestoredMs)

@@ -32,8 +32,7 @@ type ImportedFields struct {
 	SuspendedURLs         ExternalURLs
 	// Grown has, for each partition that was added after the queue's creation, the partition from which it was split.
 	Grown []uint16
-	// ImportDurationMs is the initial Queue.ImportDurationMs, by which the retention of messages is extended
-	// (feature.RetentionExtensions).
+	// ImportDurationMs is the initial Queue.ImportDurationMs, by which the retention of messages is extended.
 	ImportDurationMs int64
 	// LastSequenceBase is Queue.LastSequenceBase of the record in the backup (feature.SequenceBases).
 	LastSequenceBase uint64

@@ -3,8 +3,8 @@ package catalog
 import "slices"
 
 // Messages in a backup are encrypted, and a restore needs the matching keys of the keyring (the installation's file of
-// master keys). The catalog records the fingerprints of these keys for each of its latest backups
-// (feature.BackupFingerprints). So "chasqui check" can test a copy of the keyring without access to the backups.
+// master keys). The catalog records the fingerprints of these keys for each of its latest backups. So "chasqui
+// check" can test a copy of the keyring without access to the backups.
 
 // fingerprintsBytesMax is enough for the concatenated fingerprints of all keys of a keyring.
 const fingerprintsBytesMax = 512

@@ -14,7 +14,7 @@ import (
 // A host with a backup schedule watches its destination: it repeats its report regularly. A backup command that an
 // operator runs reports only once.
 
-// BackupReport is the result of one machine's latest inspection of one destination (feature.BackupReports).
+// BackupReport is the result of one machine's latest inspection of one destination.
 type BackupReport struct {
 	// Destination and Machine identify the report.
 	Destination, Machine string

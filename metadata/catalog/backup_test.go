@@ -6,8 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/level/feature"
-	"chasqui/node/msgpack"
+	"chasqui/node/level"
 )
 
 // restoredCatalog returns a function that applies a command to a catalog which comes from a snapshot each time.
@@ -18,7 +17,7 @@ func restoredCatalog(t *testing.T) (*Catalog, func(*Command) *Result) {
 		_, err := c.Snapshot().WriteTo(&snapshot)
 		require.NoError(t, err)
 		require.NoError(t, c.Restore(&snapshot))
-		c.Level, command.Actor = max(feature.CatalogBackups, command.Level()), &Actor{}
+		c.Level, command.Actor = level.Newest, &Actor{}
 		return c.Apply(1_700_000_000_000, [][]byte{command.Encode()})[0].(*Result)
 	}
 	apply(&Command{Kind: KindRegisterHost, Host: Host{ID: "h", Incarnation: 1, Address: "h:1"}})
@@ -88,7 +87,6 @@ func TestOneBackupHasTheTurn(t *testing.T) {
 	note := func(step BackupStep, id, version, place uint64) Code {
 		command := &Command{Kind: KindNoteBackup,
 			Note: BackupNote{Step: step, Backup: id, IfVersion: version, Destination: DestinationTimes{ID: place}}}
-		require.Equal(t, feature.DatedBackups, command.Level())
 		return apply(command).Code
 	}
 	before := c.LastVersion()
@@ -107,7 +105,6 @@ func TestOneBackupHasTheTurn(t *testing.T) {
 	require.Equal(t, []uint64{7, 0, 2}, []uint64{known.Turns.SeriesID, known.Turns.Holder, known.Turns.Count})
 	require.Len(t, known.Turns.Destinations, destinationsMax)
 	require.Equal(t, before, c.LastVersion(), "the audit trail has no turns")
-	require.Equal(t, msgpack.Encode(&Backups{}), msgpack.EncodeFor(feature.DatedBackups-1, &known))
 }
 
 func TestTheReportsOfRunningHostsDecideTheAgeOfBackups(t *testing.T) {
@@ -116,7 +113,6 @@ func TestTheReportsOfRunningHostsDecideTheAgeOfBackups(t *testing.T) {
 	report := func(machine string, backup uint64, ageMs, watchMs int64) {
 		command := &Command{Kind: KindNoteBackup, Note: BackupNote{Step: BackupsInspected, Backup: 1, AgeMs: ageMs,
 			Report: BackupReport{Destination: "/b", Machine: machine, Backup: backup, WatchMs: watchMs}}}
-		require.Equal(t, feature.BackupReports, command.Level())
 		require.Equal(t, OK, apply(command).Code)
 	}
 	restorableMs := func(atMs int64) int64 {
@@ -133,9 +129,6 @@ func TestTheReportsOfRunningHostsDecideTheAgeOfBackups(t *testing.T) {
 	require.EqualValues(t, nowMs-30, restorableMs(nowMs), "a restore on one machine is enough")
 	require.Zero(t, restorableMs(nowMs+2*watchMs), "the report of a host that is down expires")
 	require.Equal(t, before, c.LastVersion(), "the audit trail has no reports")
-	known := c.Backups()
-	withoutReports := msgpack.Encode(&Backups{LatestMs: known.LatestMs})
-	require.Equal(t, withoutReports, msgpack.EncodeFor(feature.BackupReports-1, &known))
 
 	apply(&Command{Kind: KindNoteBackup, Note: BackupNote{Step: BackupMade, Backup: 9}})
 	require.EqualValues(t, nowMs-30, restorableMs(nowMs), "nobody watches that backup")

@@ -14,7 +14,7 @@ import (
 // records which of them this cluster has made, so that it can recognise the backups of another cluster in the same
 // destination.
 
-// BackupTurns is the state of the lease, with the times of the latest backups (feature.DatedBackups).
+// BackupTurns is the state of the lease, with the times of the latest backups.
 type BackupTurns struct {
 	// SeriesID identifies this cluster's series of backups. It is the ID of the first turn of the series. A restore does
 	// not copy it to another cluster.

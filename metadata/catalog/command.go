@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
@@ -170,20 +169,10 @@ const (
 )
 
 // Level returns the lowest feature level (the protocol version on which all hosts agree) at which every host can read
-// the command. The command must not be proposed while the catalog has a lower level.
+// the command, or 0 if every level at which this binary serves will do. The command must not be proposed while the
+// catalog has a lower level. A new kind, field or queue attribute needs a case here until its level is released.
 func (c *Command) Level() int {
-	attributeLevel := 0 // the highest level that an attribute in the patch needs
-	for _, name := range c.Patch.Given {
-		if attr := attributeNamed(name); attr != nil {
-			attributeLevel = max(attributeLevel, attr.level)
-		}
-	}
-	hasCaps := func(i *Identity) bool { return i.Caps.Any() }
-	namesSlotOfFurtherCell := c.Migration.To >= SlotsMax // such numbers exist only with several cells
-
-	// Each case recognizes a feature by a field or a kind that came with it. Newer features come first, so that a command
-	// with several features gets the highest level. Kinds and backup steps are numbered in the order in which they were
-	// added, so a comparison with >= also matches all later ones.
+	// Newer features come first, so that a command with several features gets the highest level.
 	switch {
 	case c.Kind == KindTimeJump:
 		return feature.ClockJumps
@@ -191,38 +180,8 @@ func (c *Command) Level() int {
 		return feature.BackupPassphrases
 	case c.Imported.LastSequenceBase != 0:
 		return feature.SequenceBases
-	case len(c.Note.Fingerprints) > 0:
-		return feature.BackupFingerprints
-	case c.Note.Step >= BackupWritten:
-		return feature.BackupReports
-	case c.Note.Step >= TurnHeld:
-		return feature.DatedBackups
-	case c.Change.SecondAdd != Replica{}: // a slot grows from one replica to three
-		return feature.Newcomers
-	case c.Kind == KindNoteRemoval:
-		return feature.Removals
-	case hasCaps(&c.Identity) || slices.ContainsFunc(c.Note.Identities, hasCaps):
-		return feature.Caps
-	case c.Imported.ImportDurationMs != 0:
-		return max(attributeLevel, feature.RetentionExtensions)
-	case c.Kind >= KindNoteBackup:
-		return max(attributeLevel, feature.CatalogBackups)
-	case attributeLevel > 0:
-		return attributeLevel
-	case c.Ring != nil:
-		return feature.Shards
-	case c.Identity.Role() != "":
-		return feature.Roles
-	case len(c.HostKeys) > 0 && c.HostKeys[0].asksToKeepTokens():
-		return feature.IdempotentHostCommands
-	case c.CellChange.grows():
-		return feature.CellGrowth
-	case c.Kind == KindRegisterCell || c.Kind == KindChangeCell || namesSlotOfFurtherCell:
-		return feature.Cells
-	case c.Kind == KindBeginMigration || c.Kind == KindEndMigration || c.Kind == KindGrowQueue:
-		return feature.Migration
 	}
-	return 1
+	return 0
 }
 
 // Queue returns the account and the name of the queue that the command is about. ok is false if the command is not

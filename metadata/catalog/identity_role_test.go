@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // TestARoleIsAUserWithATrustPolicy also reads the audit trail.
@@ -23,7 +22,6 @@ func TestARoleIsAUserWithATrustPolicy(t *testing.T) {
 		if known != nil {
 			command.IfVersion = known.Version
 		}
-		require.Equal(t, feature.Roles, max(command.Level(), feature.Roles))
 		applyOne(t, c, command)
 	}
 	set(catalog.Identity{IdentityID: catalog.IdentityID{Account: "111122223333"}})
@@ -43,7 +41,6 @@ func TestARoleIsAUserWithATrustPolicy(t *testing.T) {
 	}
 	require.Equal(t, []string{"CreateAccount", "CreateRole", "RevokeSessions", "PutRolePolicy"}, names)
 	require.Equal(t, map[string]string{"trustPolicy": "{}", "maxSessionSeconds": "3600"}, events[1].Changed)
-	require.Equal(t, feature.Roles, (&catalog.Command{Kind: catalog.KindSetIdentity, Identity: role}).Level())
 }
 
 func TestRolesHaveLimits(t *testing.T) {

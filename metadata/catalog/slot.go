@@ -79,8 +79,7 @@ type SlotChange struct {
 	Add, Remove Replica
 	// Replicas are the members of the slot's Raft group after the change (SettleSlot).
 	Replicas []Replica
-	// SecondAdd is a further replica to add, so that a slot grows from one replica to three. Only BeginChange uses it, and
-	// only once the cluster's protocol version has reached feature.Newcomers.
+	// SecondAdd is a further replica to add, so that a slot grows from one replica to three. Only BeginChange uses it.
 	SecondAdd Replica
 }
 

@@ -133,10 +133,10 @@ func (s *Slot) isComplete(r catalog.Replica) bool {
 // highest index. The length alone is not enough, because a deposed leader may have a longer log that lacks acknowledged
 // entries. Every candidate must have reported its status.
 //
-// There are two fallbacks. Below the protocol version feature.LastTerms, replicas do not report the term of their last
-// entry. The commit index then takes the place of the term, because a deposed leader has committed less than the
-// followers of its successor. If a candidate has restarted, it does not know its commit index either. Then only the
-// lengths of the logs are compared.
+// There are two fallbacks. A host of level 12 that has just started does not report the term of its last entry. The
+// commit index then takes the place of the term, because a deposed leader has committed less than the followers of its
+// successor. If a candidate has restarted, it does not know its commit index either. Then only the lengths of the logs
+// are compared.
 func (s *Slot) mostUpToDate(candidates []catalog.Replica) catalog.Replica {
 	allHaveTerms := true
 	allHaveCommits := true

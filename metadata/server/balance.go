@@ -10,7 +10,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -61,7 +60,7 @@ func (s *Server) balanceLoad(ctx context.Context) {
 		})
 		// Only the leader acts, and only while no migration runs. A running migration is about to shift load, so a slot must
 		// stay hot for another hotFor after it.
-		if !s.replica.IsLeader() || s.level() < feature.Migration || s.anyMigrationRuns() {
+		if !s.replica.IsLeader() || s.anyMigrationRuns() {
 			timer.reset()
 			continue
 		}

@@ -12,7 +12,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -22,7 +22,6 @@ import (
 func newInstallation(t *testing.T) *cluster {
 	root := newCluster(t, 2, nil)
 	root.ready()
-	root.setLevel(feature.Cells)
 	return root
 }
 
@@ -32,7 +31,6 @@ func newCell(t *testing.T, root *cluster) *cluster {
 		cfg.Cell, cfg.Slots = "cell-2", 3
 		cfg.Installation = metadata.At(aboveAddress+metaAddress(0), aboveAddress+metaAddress(1))
 	})
-	cell.setLevel(feature.Cells)
 	cell.set(func() { cell.above = root })
 	return cell
 }
@@ -50,15 +48,15 @@ func beatFor(cell *cluster, d time.Duration) {
 // sendFrom sends the heartbeat of one of the three backend hosts, which leads one of the slots from 8 on.
 func sendFrom(cell *cluster, i int, vitals hoststatus.Vitals) {
 	h := backendHost(5 + i)
-	vitals.Level = feature.Cells + 1
+	vitals.Level = level.Newest + 1
 	leads := replicas.Status{Group: uint32(8 + i), HostID: h.ID, Role: replicas.RoleLeader, Leader: h.ID, Term: 3,
-		Level: feature.Cells}
+		Level: level.Newest}
 	cell.send(metadata.HeartbeatInfo{Host: h, Groups: []replicas.Status{leads}, Vitals: vitals})
 }
 
 // leadFirst has a backend host report that it leads all slots of the first cell.
 func leadFirst(root *cluster) {
-	info := metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: feature.Cells}}
+	info := metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: level.Newest}}
 	for slot := range DefaultConfig().Slots {
 		info.Groups = append(info.Groups, replicas.Status{Group: uint32(slot), HostID: info.Host.ID,
 			Role: replicas.RoleLeader, Leader: info.Host.ID, Term: 1})
@@ -128,7 +126,7 @@ func TestAnOldAnswerFoundsNoCell(t *testing.T) {
 		require.NotNil(t, ask(0))
 		time.Sleep(time.Second)
 		require.False(t, ask(0).Bootstrapped, "its slots do not have the level of the installation yet")
-		report.Level = feature.Cells
+		report.Level = level.Newest
 		require.NotNil(t, ask(0))
 		time.Sleep(time.Second)
 		report.Cell.Bootstrapped = false // the managers have lost everything
@@ -205,13 +203,13 @@ func TestCellsCloseAndOpenAgain(t *testing.T) {
 		time.Sleep(cellSilentAfter + 2*time.Second)
 		require.Equal(t, catalog.CellClosed, state(), "nobody knows how it is")
 		require.Equal(t, health.CellSilent, leader.cellProblems(time.Now())[0].Code)
-		_, obstacles := leader.nextLevelOfCells(feature.Cells, time.Now())
+		_, obstacles := leader.nextLevelOfCells(level.Newest, time.Now())
 		require.Contains(t, obstacles, "no answer from cell-2")
 
 		leader.proposeAndLog(t.Context(), &catalog.Command{Kind: catalog.KindChangeCell, CellChange: catalog.CellChange{
 			ID: "cell-2", From: catalog.CellClosed, To: catalog.CellEvacuating}}, "a cell is given up")
 		require.Equal(t, catalog.CellEvacuating, state())
-		_, obstacles = leader.nextLevelOfCells(feature.Cells, time.Now())
+		_, obstacles = leader.nextLevelOfCells(level.Newest, time.Now())
 		require.Empty(t, obstacles, "a lost cell does not keep the level from rising")
 	})
 }
@@ -238,16 +236,17 @@ func TestMachinesOfARemovedCellDoNotHoldTheLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root := newInstallation(t)
 		beatFor(newCell(t, root), registerRetryAfter+5*time.Second)
+		root.setLevel(level.Newest - 1)
 		leader, machine := root.servers[0], backendHost(5).ID
-		beat := func(id string, level int) {
+		beat := func(id string, newest int) {
 			leader.edge.recordHeartbeat(metadata.EdgeInfo{ID: id, Role: metadata.RoleFrontend,
-				Vitals: hoststatus.Vitals{Level: level}}, time.Now())
+				Vitals: hoststatus.Vitals{Level: newest}}, time.Now())
 		}
 		waitsFor := func() string {
-			beat("upgraded", feature.Cells+1)
+			beat("upgraded", level.Newest)
 			return leader.levelNote(time.Now())
 		}
-		beat(machine, feature.Cells)
+		beat(machine, level.Newest-1)
 		time.Sleep(DeadAfter)
 		require.Contains(t, waitsFor(), machine+silentHostsAdvice)
 
@@ -256,7 +255,7 @@ func TestMachinesOfARemovedCellDoNotHoldTheLevel(t *testing.T) {
 				ID: "cell-2", From: leader.allCells()[1].State, To: to}}, "a cell is "+to.String())
 		}
 		require.NotContains(t, waitsFor(), machine)
-		beat(machine, feature.Cells)
+		beat(machine, level.Newest-1)
 		require.Contains(t, waitsFor(), "stop or upgrade the machines of removed cells: "+machine)
 	})
 }

@@ -44,7 +44,7 @@ func TestClientLifeOfAQueue(t *testing.T) {
 		require.Greater(t, changed.Version, q.Version)
 		got, err := client.GetQueue(ctx, "111122223333", "q")
 		require.NoError(t, err)
-		require.Equal(t, changed, got)
+		require.Equal(t, readAtItsVersion(changed), got)
 
 		_, err = client.SetAttributes(ctx, metadata.SetRequest{Account: "111122223333", Name: "q",
 			Given: []string{"FifoQueue"}, Attributes: catalog.Attributes{FifoQueue: true}})
@@ -177,7 +177,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 		c.set(func() { c.leader = 1 })
 		got, err := client.GetQueue(t.Context(), "111122223333", "q")
 		require.NoError(t, err)
-		require.Equal(t, q, got)
+		require.Equal(t, readAtItsVersion(q), got)
 		c.set(func() { c.leader = 2 })
 		names, _, err := client.ListQueues(t.Context(), "111122223333", "", "", 10)
 		require.NoError(t, err)
@@ -289,4 +289,11 @@ func TestTheNumberOfSlotsIsNeverOld(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, slots, DefaultConfig().Slots)
 	})
+}
+
+// readAtItsVersion returns a record as a lookup returns it while it is the latest change of the catalog.
+func readAtItsVersion(q *catalog.Queue) *catalog.Queue {
+	read := *q
+	read.AsOf = q.Version
+	return &read
 }

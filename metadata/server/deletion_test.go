@@ -94,6 +94,6 @@ func TestALostAnswerDeletesOnce(t *testing.T) {
 		require.NoError(t, err)
 		got, err := client.GetQueue(ctx, owner, "q")
 		require.NoError(t, err)
-		require.Equal(t, restored, got)
+		require.Equal(t, readAtItsVersion(restored), got)
 	})
 }

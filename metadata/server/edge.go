@@ -11,7 +11,6 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -77,8 +76,7 @@ func (s *Server) leaderResponse(info *metadata.EdgeInfo) *metadata.EdgeResponse 
 	// If a replica on the frontend's machine is out of sync, Gap is a text that says why. The frontend then fails its
 	// readiness probe (outofsync.go). If there is only one frontend, it gets no Gap, because clients would
 	// have no frontend left.
-	canDecodeGap := info.Vitals.Level >= feature.WholeCopies // Level is the newest that the frontend's binary supports
-	if frontends > 1 && canDecodeGap {
+	if frontends > 1 {
 		response.Gap = s.outOfSync.of(info.ID)
 	}
 

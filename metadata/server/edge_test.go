@@ -14,6 +14,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/level"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 )
@@ -36,6 +37,7 @@ func (c *cluster) limitAccount(perSecond uint64) {
 // tell sends a frontend's heartbeat to one metadata host.
 func (c *cluster) tell(host int, info metadata.EdgeInfo) *metadata.EdgeResponse {
 	c.t.Helper()
+	info.Vitals.Level = level.Newest
 	body, err := c.Call(context.Background(), metaAddress(host), metadata.MethodAnnounce, msgpack.Encode(&info))
 	require.NoError(c.t, err)
 	answer := new(metadata.EdgeResponse)
@@ -68,6 +70,7 @@ func TestFrontendsAreListedUntilTheyAreSilentForLong(t *testing.T) {
 			c.tell(1, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: fmt.Sprint(i)})
 		}
 		one := metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "too many"}
+		one.Vitals.Level = level.Newest
 		_, err := c.Call(context.Background(), metaAddress(1), metadata.MethodAnnounce, msgpack.Encode(&one))
 		require.ErrorContains(t, err, "256 frontends and balancers")
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -63,6 +65,9 @@ func newCluster(t *testing.T, hosts int, change func(*Config)) *cluster {
 		cfg.HostID = cfg.Members[i].ID
 		require.NoError(t, cfg.Validate())
 		m := newMachine()
+		if cfg.Replication.Supports == level.Supported() { // tests of upgrades name a range, and begin at level 1
+			m.SetLevel(level.Newest)
+		}
 		c.logs = append(c.logs, new(nodetest.Output))
 		host := c.host
 		host.LogQueue = &c.logQueue
@@ -163,9 +168,11 @@ func (c *cluster) beat(h catalog.Host, groups ...replicas.Status) *metadata.Hear
 	return c.send(metadata.HeartbeatInfo{Host: h, PID: 7, StartedMs: 8, Groups: groups})
 }
 
-// send sends any heartbeat to every metadata host that is up, and returns the last answer.
+// send sends any heartbeat to every metadata host that is up, and returns the last answer. By default, the sender's
+// binary has the newest level.
 func (c *cluster) send(info metadata.HeartbeatInfo) *metadata.HeartbeatResponse {
 	c.t.Helper()
+	info.Vitals.Level = cmp.Or(info.Vitals.Level, level.Newest)
 	var answer metadata.HeartbeatResponse
 	for i := range c.servers {
 		body, err := c.Call(context.Background(), metaAddress(i), metadata.MethodHeartbeat, msgpack.Encode(&info))
@@ -285,6 +292,11 @@ func (r *fakeReplica) HandOver(context.Context, replicas.MemberName) error {
 func backendHost(i int) catalog.Host {
 	return catalog.Host{ID: fmt.Sprintf("backend-%d", i), Incarnation: uint64(100 + i),
 		Address: fmt.Sprintf("backend-%d:1", i), Zone: "dc"}
+}
+
+// heartbeatOf returns the heartbeat of a host that runs this binary.
+func heartbeatOf(h catalog.Host) metadata.HeartbeatInfo {
+	return metadata.HeartbeatInfo{Host: h, Vitals: hoststatus.Vitals{Level: level.Newest}}
 }
 
 // ready registers three backend hosts and waits until the slots are assigned.

@@ -9,7 +9,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -53,9 +52,6 @@ func (s *Server) handleGiveUp(ctx context.Context, body []byte) ([]byte, error) 
 
 	response := metadata.GiveUpResponse{Refusal: rejection}
 	for i := range recoveries {
-		if s.level() < feature.WholeCopies { // below this protocol version, a slot can keep only one survivor
-			recoveries[i].OtherSurvivors = nil
-		}
 		response.Slots = append(response.Slots, s.describeSurvivingSlot(&recoveries[i]))
 	}
 	if rejection != "" || !request.Execute {
@@ -95,7 +91,7 @@ func (s *Server) removeLostHost(ctx context.Context, id, operator string) error 
 func (s *Server) clocks(now time.Time) map[string]time.Time {
 	clocks := map[string]time.Time{s.cfg.HostID: now}
 	for _, h := range s.liveness.all() {
-		if h.info.ClockMs != 0 && s.liveness.alive(h, now) { // older protocol versions report no clock
+		if h.info.ClockMs != 0 && s.liveness.alive(h, now) { // 0 means that the clock is unknown
 			clocks[h.info.Host.ID] = time.UnixMilli(h.info.ClockMs).Add(now.Sub(h.arrivedAt))
 		}
 	}
@@ -173,7 +169,7 @@ func (s *Server) describeSurvivingSlot(recovery *placement.ForcedRecovery) metad
 			}
 
 			lastTerm := lost.LastTerm
-			if lastTerm == 0 { // earlier releases do not report the term of the last entry
+			if lastTerm == 0 { // a host of level 12 that has just started does not report it
 				lastTerm = lost.Term
 			}
 			// A lost replica is ahead if its log is longer than the best survivor's. The exception is a log that ends in an

@@ -8,7 +8,6 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file adds slots (the Raft groups that store queues) to a running cell (a group of backend hosts; most
@@ -33,7 +32,7 @@ func (s *Server) managedCell() *catalog.Cell {
 func (s *Server) unassignedSlots(v *view) (numbers []uint16) {
 	cell := s.managedCell()
 	// v.slots is indexed by slot number. It is empty until the initial slots are assigned, which must happen first.
-	if cell == nil || len(v.slots) == 0 || s.level() < feature.CellGrowth {
+	if cell == nil || len(v.slots) == 0 {
 		return nil
 	}
 	for _, slot := range cell.AddedSlots {

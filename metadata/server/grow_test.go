@@ -11,7 +11,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/hoststatus"
-	"chasqui/node/level/feature"
+	"chasqui/node/level"
 	"chasqui/node/replicas"
 )
 
@@ -24,7 +24,6 @@ func TestACellGetsMoreSlotsThatUseNewHosts(t *testing.T) {
 		grow := func(slots uint16) error {
 			return b.cluster.client().ChangeCell(t.Context(), catalog.CellChange{ID: catalog.FirstCell, TotalSlots: slots})
 		}
-		b.cluster.setLevel(feature.CellGrowth)
 
 		b.hosts = []int{0, 1}
 		b.run(10 * time.Second)
@@ -52,17 +51,16 @@ func TestANewFolderRejoinsASlotThatHasHadNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.Slots = 1 })
 		c.ready()
-		c.setLevel(feature.CellGrowth)
 		require.NoError(t, c.client().ChangeCell(t.Context(), catalog.CellChange{ID: catalog.FirstCell, TotalSlots: 2}))
 		for range 10 {
 			for host := range 3 {
-				c.send(metadata.HeartbeatInfo{Host: backendHost(host), Vitals: hoststatus.Vitals{Level: feature.CellGrowth}})
+				c.send(metadata.HeartbeatInfo{Host: backendHost(host)})
 			}
 			time.Sleep(metadata.HeartbeatInterval)
 		}
 		kept, lost, next := backendHost(0), backendHost(1), backendHost(1)
 		next.Incarnation, next.RejoinMs = 999, 5000
-		c.send(metadata.HeartbeatInfo{Host: next, Vitals: hoststatus.Vitals{Level: feature.CellGrowth}})
+		c.send(metadata.HeartbeatInfo{Host: next})
 		synctest.Wait()
 		requireFolder := func(host catalog.Host, folder uint64) {
 			require.Contains(t, c.servers[0].ownCellTopology().Slot(1).Replicas,
@@ -83,8 +81,6 @@ func TestAFurtherCellGetsMoreSlots(t *testing.T) {
 		root := newInstallation(t)
 		cell := newCell(t, root)
 		beatFor(cell, registerRetryAfter+5*time.Second)
-		root.setLevel(feature.CellGrowth)
-		cell.setLevel(feature.CellGrowth)
 		for _, change := range []catalog.CellChange{{ID: catalog.FirstCell, TotalSlots: 10}, {ID: "cell-2", TotalSlots: 5}} {
 			require.NoError(t, root.client().ChangeCell(t.Context(), change))
 		}
@@ -99,7 +95,7 @@ func TestAFurtherCellGetsMoreSlots(t *testing.T) {
 
 		for range 10 {
 			h := backendHost(5)
-			info := metadata.HeartbeatInfo{Host: h, Vitals: hoststatus.Vitals{Level: feature.CellGrowth}}
+			info := metadata.HeartbeatInfo{Host: h, Vitals: hoststatus.Vitals{Level: level.Newest}}
 			for _, slot := range own {
 				info.Groups = append(info.Groups, replicas.Status{Group: uint32(slot), HostID: h.ID, Role: replicas.RoleLeader,
 					Leader: h.ID, Term: 4})

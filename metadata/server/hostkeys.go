@@ -3,13 +3,11 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -56,18 +54,14 @@ func (s *Server) handleKnownKeys(_ context.Context, body []byte) ([]byte, error)
 }
 
 // listHosts lists all keys and invitations for operators. Keys that are only in this host's pin file come last.
-func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) {
+func (s *Server) listHosts(ctx context.Context, _ []byte) ([]byte, error) {
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
 	var response metadata.HostKeys
 	s.machine.read(func(c *catalog.Catalog) {
 		response.Keys, response.Revoked, _ = c.HostKeys()
-		// Former lists the owners of revoked keys and withdrawn invitations. Clients of earlier releases cannot decode
-		// that field. Such a client is recognized by its empty request.
-		if len(request) > 0 {
-			response.Former = c.FormerHostKeys()
-		}
+		response.Former = c.FormerHostKeys()
 	})
 
 	// An installation on a single machine may change its address. The pin file then has the new address, while a record in
@@ -76,8 +70,7 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 	response.Keys = slices.DeleteFunc(response.Keys, func(k *catalog.HostKey) bool {
 		return k.HasOutdatedAddress(configured)
 	})
-	// The command-line tools of earlier releases cannot decode the field KeptSecrets (the older tokens of an invitation).
-	// Records are immutable, so clear it in a copy.
+	// The list does not reveal the older tokens of an invitation. Records are immutable, so clear them in a copy.
 	for i, k := range response.Keys {
 		shown := *k
 		shown.KeptSecrets = nil
@@ -165,7 +158,7 @@ func (s *Server) undecidedAdmission(reason string) *secure.Admission {
 // or 0. The cluster never accepts that directory again.
 func (s *Server) removedDirectory(id string) (incarnation uint64) {
 	s.machine.read(func(c *catalog.Catalog) {
-		if host := c.HostState(id); host.State == catalog.Removed && c.Level >= feature.RemovedDirectories {
+		if host := c.HostState(id); host.State == catalog.Removed {
 			incarnation = host.Incarnation
 		}
 	})
@@ -227,23 +220,9 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 	operator := peerOf(ctx)
 	subject := &command.HostKeys[0] // the key to invite or revoke
 	subject.InvitedBy = operator.ID
-	isRevocation := command.Kind == catalog.KindRevokeHost
 
-	// Below the level feature.MetadataMembers, the pin files alone say who the metadata hosts are, so the keys of these
-	// hosts cannot be revoked.
-	configured := s.configuredKeys()
-	membersAreFixed := s.level() < feature.MetadataMembers
-	if isRevocation && membersAreFixed {
-		for _, k := range configured {
-			isSubject := k.ID == subject.ID || k.Fingerprint == subject.Fingerprint
-			if isSubject && k.Role == secure.MetadataHost {
-				return fmt.Sprintf("%s is a metadata host, which the other hosts list in their pin files (--pins): "+
-					"replace its line in those files, and then revoke the old key", k.ID)
-			}
-		}
-	}
-	command.HostKeys = append(command.HostKeys[:1], configured...)
-	if !isRevocation {
+	command.HostKeys = append(command.HostKeys[:1], s.configuredKeys()...)
+	if command.Kind != catalog.KindRevokeHost {
 		return ""
 	}
 

@@ -16,8 +16,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
-	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -132,11 +130,9 @@ func TestARemovedHostIsForgotten(t *testing.T) {
 	})
 }
 
-// The command of an earlier program fails if an answer has fields that it does not know.
-func TestEarlierProgramsCanListTheKeys(t *testing.T) {
+func TestTheListOfKeysHasFormerOwnersAndNoKeptSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, withTLS(t))
-		c.setLevel(feature.IdempotentHostCommands)
 		client, ctx := c.client(), t.Context()
 		require.NoError(t, client.Revoke(ctx, "meta-1", ""))
 		first := &secure.Token{Peer: rpc.Peer{Role: secure.ManagerRoles, ID: "d"}, Address: "d:1", Secret: []byte("1")}
@@ -144,16 +140,11 @@ func TestEarlierProgramsCanListTheKeys(t *testing.T) {
 		require.NoError(t, client.Invite(ctx, first, time.Hour))
 		require.NoError(t, client.Invite(ctx, second, time.Hour, secure.HashSecret(first.Secret)))
 
-		body, err := c.Call(ctx, metaAddress(0), metadata.MethodListHosts, nil)
-		require.NoError(t, err)
-		var earlier metadata.HostKeys
-		require.NoError(t, msgpack.Decode(body, &earlier))
-		require.Empty(t, earlier.Former)
-		require.Equal(t, "d", earlier.Keys[0].ID)
-		require.Empty(t, earlier.Keys[0].KeptSecrets)
 		keys, err := client.HostKeys(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "meta-1", keys.Former[0].ID)
+		require.Equal(t, "d", keys.Keys[0].ID)
+		require.Empty(t, keys.Keys[0].KeptSecrets)
 
 		joined := c.servers[0].admitHost(ctx, secure.Applicant{Peer: first.Peer, Secret: first.Secret, Fingerprint: "D"})
 		require.Equal(t, secure.Admitted, joined.Verdict, joined.Reason)
@@ -164,7 +155,6 @@ func TestACellThatLacksAManagerIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, withTLS(t))
 		c.ready()
-		c.setLevel(feature.Cells)
 		leader := c.servers[0]
 		for id, role := range map[string]string{"d": secure.ManagerRoles, "e": secure.AllRoles} {
 			token := &secure.Token{Peer: rpc.Peer{Role: role, ID: id}, Address: id + ":1", Secret: []byte(id)}

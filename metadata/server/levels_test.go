@@ -121,6 +121,7 @@ func TestAReplayedLogIsNotOutgrown(t *testing.T) {
 func TestHostsWithAnEarlierProgramAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.Slots, cfg.ExpectBackends = 1, 1 })
+		c.setLevel(1)
 		c.beatWith(1, 1)
 		time.Sleep(time.Second)
 		c.beatWith(1, 1)

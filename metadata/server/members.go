@@ -10,7 +10,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -72,10 +71,9 @@ func (s *Server) reconcileMembers(ctx context.Context) {
 	}
 }
 
-// mayChangeMembers reports whether this host is the leader, the protocol level allows changes of the members, and the
-// catalog has no shards.
+// mayChangeMembers reports whether this host is the leader, and the catalog has no shards.
 func (s *Server) mayChangeMembers() bool {
-	return s.replica.IsLeader() && s.level() >= feature.MetadataMembers && s.ring() == nil
+	return s.replica.IsLeader() && s.ring() == nil
 }
 
 // executeMemberStep executes a step on the catalog's Raft group. After any error the step may still have been executed.

@@ -109,7 +109,8 @@ func TestAHeartbeatCarriesProblems(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		c.ready()
 		problems := hoststatus.Problems{{Code: health.DiskFull, Subject: "journal", Text: "full", Age: time.Minute}}
-		info := metadata.HeartbeatInfo{Host: backendHost(1), Accepted: true, Problems: problems}
+		info := heartbeatOf(backendHost(1))
+		info.Accepted, info.Problems = true, problems
 		_, err := c.Call(t.Context(), metaAddress(0), metadata.MethodHeartbeat, msgpack.Encode(&info))
 		require.NoError(t, err)
 		require.Equal(t, problems, c.servers[0].status().Backends[1].Problems)

@@ -38,8 +38,7 @@ func (s *Server) relay(ctx context.Context, info *metadata.HeartbeatInfo) *metad
 		err = msgpack.Decode(body, response)
 	}
 	if err != nil {
-		// This is no reason for a warning. The backend host repeats its heartbeat, and a leader that runs an earlier release
-		// rejects all relayed heartbeats.
+		// This is no reason for a warning, because the backend host repeats its heartbeat.
 		s.host.Log.Debug("a heartbeat was not relayed to the leader", "backend", info.Host.ID, "error", err)
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"chasqui/metadata"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -76,12 +75,8 @@ func (s *Server) routingHandler(method rpc.Method) handler {
 	}
 }
 
-// forwardsRequests reports whether clients may send every request to any metadata host. That needs Config.PassOn, and a
-// protocol level at which all hosts support forwarding.
-func (s *Server) forwardsRequests() bool { return s.cfg.PassOn && s.level() >= feature.Shards }
-
 // serveOrForward serves a request for a shard (or rootShard) if this host leads it, and otherwise forwards the request
-// to the shard's leader. Requests for the root are forwarded only if forwardsRequests is true. Otherwise the client
+// to the shard's leader. Requests for the root are forwarded only if Config.PassOn is set. Otherwise the client
 // gets the error CodeNotLeader, and finds the leader itself.
 func (s *Server) serveOrForward(ctx context.Context, shard int, method rpc.Method, body []byte) ([]byte, error) {
 	response, err := s.serveLocally(ctx, shard, method, body)
@@ -90,7 +85,7 @@ func (s *Server) serveOrForward(ctx context.Context, shard int, method rpc.Metho
 	if !notLeader {
 		return response, err
 	}
-	if shard == rootShard && !s.forwardsRequests() {
+	if shard == rootShard && !s.cfg.PassOn {
 		return response, err
 	}
 

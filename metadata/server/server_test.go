@@ -158,7 +158,8 @@ func TestAMetadataHostThatLagsAcceptsNoNewProcess(t *testing.T) {
 		require.Equal(t, metadata.RegistrationRefused, c.servers[0].mustBeat(t, lost).Registration)
 
 		// A process that was accepted before needs no barrier with every heartbeat.
-		info := metadata.HeartbeatInfo{Host: lost, Accepted: true}
+		info := heartbeatOf(lost)
+		info.Accepted = true
 		body, err := c.Call(t.Context(), metaAddress(2), metadata.MethodHeartbeat, msgpack.Encode(&info))
 		require.NoError(t, err)
 		var answer metadata.HeartbeatResponse
@@ -331,7 +332,7 @@ func TestRegistrar(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		for i := range 3 {
 			r := metadata.NewRegistrar(c.host, c, metadata.At(metaAddress(0), metaAddress(1), metaAddress(2)),
-				func() metadata.HeartbeatInfo { return metadata.HeartbeatInfo{Host: backendHost(i)} },
+				func() metadata.HeartbeatInfo { return heartbeatOf(backendHost(i)) },
 				func(topology metadata.Topology) {
 					if i == 0 {
 						topologies <- topology
@@ -370,7 +371,7 @@ func TestRegistrarEndsWhenRefused(t *testing.T) {
 		impostor := backendHost(0)
 		impostor.Incarnation = 999
 		r := metadata.NewRegistrar(c.host, c, metadata.At(metaAddress(0), "unreachable:1"),
-			func() metadata.HeartbeatInfo { return metadata.HeartbeatInfo{Host: impostor} }, func(metadata.Topology) {
+			func() metadata.HeartbeatInfo { return heartbeatOf(impostor) }, func(metadata.Topology) {
 				t.Error("a refused host must not start slots")
 			}, func(*metadata.Topology) {})
 		err := r.Run(t.Context())
@@ -408,7 +409,8 @@ func hostIDs(t *metadata.Topology) (ids []string) {
 // mustBeat sends a heartbeat to one server.
 func (s *Server) mustBeat(t *testing.T, h catalog.Host) *metadata.HeartbeatResponse {
 	t.Helper()
-	body, err := s.answer(t.Context(), metadata.MethodHeartbeat, msgpack.Encode(&metadata.HeartbeatInfo{Host: h}))
+	info := heartbeatOf(h)
+	body, err := s.answer(t.Context(), metadata.MethodHeartbeat, msgpack.Encode(&info))
 	require.NoError(t, err)
 	answer := new(metadata.HeartbeatResponse)
 	require.NoError(t, msgpack.Decode(body, answer))

@@ -6,7 +6,6 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -100,9 +99,7 @@ func (cs *catalogService) lookUp(key *metadata.QueueKey) (*catalog.Result, error
 		// AsOf tells backend hosts at which catalog version the record was read. That matters after a partition has migrated,
 		// because a record from before the migration still names the old slot. The old slot recognizes such a record by its
 		// AsOf, and so does not create the partition again.
-		if c.Level >= feature.Migration {
-			record.AsOf = c.LastVersion()
-		}
+		record.AsOf = c.LastVersion()
 		result = &catalog.Result{Queue: &record}
 	})
 	if err != nil {

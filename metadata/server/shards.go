@@ -63,7 +63,7 @@ func (s *Server) ring() (ring *catalog.Ring) {
 // ringForClients returns the ring that clients should use for routing. If the metadata hosts forward requests, the ring
 // is empty, so that clients send each request to any host.
 func (s *Server) ringForClients() *catalog.Ring {
-	if s.forwardsRequests() {
+	if s.cfg.PassOn {
 		return &catalog.Ring{}
 	}
 	return s.ringWithCurrentAddresses(s.ring())
