@@ -58,13 +58,6 @@ var commonServices = []string{
 // AWS fills and chasqui does not.
 func (p *Policy) HasUnknownKeys() bool { return p.hasUnknownKeys }
 
-// TestsKey reports whether a condition of the policy has a key, which is in lower case.
-func (p *Policy) TestsKey(key string) bool {
-	return slices.ContainsFunc(p.statements, func(s statement) bool {
-		return slices.ContainsFunc(s.conditions, func(c condition) bool { return c.key == key })
-	})
-}
-
 // unknownKeysOf returns the keys of a statement that no request ever has.
 func (p *Policy) unknownKeysOf(s *statement) (keys []string) {
 	if p.kind == OfRole && !s.isAbout(STS) { // such as sts:TagSession

@@ -33,7 +33,7 @@ func compileAny(parts []node) (*Policy, error) {
 	if len(parts) > anyMax {
 		return nil, errTooComplex
 	}
-	p := &Policy{extended: true}
+	p := &Policy{}
 	for _, part := range parts {
 		scope, ok := scopeOfPart(part)
 		if !ok {

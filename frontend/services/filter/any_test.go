@@ -13,7 +13,6 @@ func TestEachPolicyOfAnAnyHasItsOwnScope(t *testing.T) {
 	const both = `{"MessageAttributes":{"k":["a"]}},{"MessageBody":{"k":["b"]}}`
 	p, err := Parse(`{"$any":[`+both+`]}`, MessageAttributes)
 	require.NoError(t, err)
-	require.True(t, p.Extended())
 	for values, want := range map[string]bool{"ax": true, "xb": true, "ba": false} {
 		attributes := []Attribute{{Name: "k", DataType: "String", Value: values[:1]}}
 		require.Equal(t, want, p.Matches(attributes, bodyOf(`{"k":"`+values[1:]+`"}`)), values)
@@ -27,5 +26,5 @@ func TestEachPolicyOfAnAnyHasItsOwnScope(t *testing.T) {
 	}
 	p, err = Parse(`{"$any":[{"prefix":"a"}]}`, MessageBody)
 	require.NoError(t, err)
-	require.True(t, p.Matches(nil, bodyOf(`{"$any":"ab"}`)) && !p.Extended(), "a stored filter keeps its meaning")
+	require.True(t, p.Matches(nil, bodyOf(`{"$any":"ab"}`)), "a stored filter keeps its meaning")
 }

@@ -33,16 +33,12 @@ const (
 
 // Policy is a filter policy.
 type Policy struct {
-	scope    Scope
-	place    *place
-	group    group
-	extended bool
+	scope Scope
+	place *place
+	group group
 	// parts are the policies of a "$any", which has no conditions of its own.
 	parts []*Policy
 }
-
-// Extended reports whether the policy has rules that versions before feature.WildcardFilters cannot read.
-func (p *Policy) Extended() bool { return p.extended }
 
 // group has conditions on one object of a message, or on the attributes. All of them must hold.
 type group struct {
@@ -149,7 +145,6 @@ func compile(root node, scope Scope) (_ *Policy, err error) {
 	if c.nested && scope == MessageAttributes {
 		return nil, errNested
 	}
-	p.extended = c.extended
 	return p, nil
 }
 
@@ -198,8 +193,7 @@ func readNode(d *jsontext.Decoder, depth int) (node, error) {
 type compiler struct {
 	scope Scope
 	// nested says that a key has an object. In attributes, this is the last error to be reported.
-	nested   bool
-	extended bool // see Policy.Extended
+	nested bool
 	// patterns and points count the wildcard patterns of the current key. complexity is that of the earlier keys.
 	patterns, points, complexity int
 	// literals are those of the current key.

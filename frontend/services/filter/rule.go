@@ -74,7 +74,6 @@ func (c *compiler) parseOperator(name string, argument node) (rule, error) {
 		}
 		if (name == "prefix" || name == "suffix") && slices.Equal(argument.names, []string{"equals-ignore-case"}) &&
 			argument.items[0].kind == '"' {
-			c.extended = true
 			return affixInAnyCase(argument.items[0].text, name == "suffix"), nil
 		}
 		if name == "cidr" {
@@ -189,7 +188,6 @@ func (c *compiler) parseNegated(object node) (rule, error) {
 	case len(object.items) > 1:
 		return nil, refuse("Only one key allowed in match expression")
 	}
-	c.extended = c.extended || isList || name != "prefix"
 	rules := make([]rule, len(patterns))
 	for i, pattern := range patterns {
 		if pattern.kind != '"' {

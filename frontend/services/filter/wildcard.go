@@ -44,7 +44,8 @@ func (c *compiler) wildcard(pattern string) (rule, error) {
 	if len(parts) > 2 {
 		points = severalPoints
 	}
-	c.extended, c.patterns, c.points = true, c.patterns+1, c.points+points
+	c.patterns++
+	c.points += points
 	return func(v value) bool { return v.kind == '"' && matchParts(parts, v.text) }, nil
 }
 

@@ -26,7 +26,6 @@ func TestWildcardsAndNegatedPatterns(t *testing.T) {
 	} {
 		p, err := Parse(`{"k":[`+rule+`]}`, MessageBody)
 		require.NoError(t, err, rule)
-		require.True(t, p.Extended(), rule)
 		for value, want := range values {
 			require.Equal(t, want, p.matchesBody([]byte(`{"k":`+value+`}`)), "%s with %s", rule, value)
 		}

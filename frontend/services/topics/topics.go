@@ -301,16 +301,6 @@ func (s *Service) subscriptionOf(record *catalog.Queue) (*subscription, error) {
 	return one, nil
 }
 
-// HasExtendedFilter reports whether a record is a subscription whose filter needs feature.WildcardFilters.
-func HasExtendedFilter(record *catalog.Queue) bool {
-	found, err := settingsOf(record)
-	if err != nil || found[subscriptionFilter] == "" { // a queue has no such settings
-		return false
-	}
-	parsed, err := filter.Parse(found[subscriptionFilter], filterScope(found))
-	return err == nil && parsed.Extended()
-}
-
 func filterScope(s settings) filter.Scope {
 	if s[subscriptionScope] == scopeBody {
 		return filter.MessageBody
