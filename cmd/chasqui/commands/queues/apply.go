@@ -63,9 +63,9 @@ SNS do not have.
 
 Passwords and webhook secrets cannot be compared, so each run sets them without reporting a change.
 
-A change of filters can shift messages from one subscriber to another. On AWS, make such a shift in a separate run in two
-cases: if both subscribers switch between filter and filterBody, or if their old and new filters are too complex to be
-combined with $or.
+A change of filters can shift messages from one subscriber to another. On AWS, make such a shift in a separate run in
+two cases: if both subscribers switch between filter and filterBody, or if their old and new filters are too complex to
+be combined with $or.
 
 Examples:
 
