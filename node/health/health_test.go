@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -133,18 +135,21 @@ func TestEveryKindIsComplete(t *testing.T) {
 }
 
 func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
-	l, at := newTestList(), 8
+	l, at := newTestList(), level.Supported().Oldest
 	l.FollowLevel(func() int { return at })
-	l.Set(PolicyOutdated, "", "")
-	l.Set(ClientDenied, "", "a \x1b[2Jclient")
+	l.Set(SubscriberDeleted, "", "a \x1b[2Jqueue")
 	l.Set(DiskLow, "", "")
 	require.Len(t, l.Problems(), 1)
-	at = 9
-	require.Equal(t, []Problem{{Code: DiskLow}, {Code: ClientDenied, Text: "a  [2Jclient"}}, l.Problems())
+	at++
+	require.Equal(t, []Problem{{Code: DiskLow}, {Code: SubscriberDeleted, Text: "a  [2Jqueue"}}, l.Problems())
 }
 
-func TestANewCodeHasTheLevelOfThisProgram(t *testing.T) {
-	require.Equal(t, level.Newest, Code("new").Level(), "add a row with the codes of the last release to releasedCodes")
+func TestUnreleasedCodesAreThoseThatTheLastReleaseLacks(t *testing.T) {
+	released, err := os.ReadFile("../../cmd/chasqui/testdata/released.txt")
+	require.NoError(t, err)
+	lines := strings.Split(string(released), "\n")
+	lacking := slices.DeleteFunc(Codes(), func(code Code) bool { return slices.Contains(lines, "problem "+string(code)) })
+	require.ElementsMatch(t, lacking, unreleasedCodes)
 }
 
 // The health check of the Compose files is a plain "chasqui status".
@@ -153,7 +158,8 @@ func TestProblemsWithTheSetupLeaveTheClusterHealthy(t *testing.T) {
 	for _, code := range Codes() {
 		if code.IsAboutSetup() {
 			require.False(t, code.Unhealthy(), code)
-			require.True(t, code.waitsAt(code.Level()-1), "an earlier program would take %s for critical", code)
+			require.Equal(t, slices.Contains(unreleasedCodes, code), code.waitsAt(level.Supported().Oldest),
+				"the last release would take %s for critical if it did not know it", code)
 		}
 	}
 }

@@ -244,7 +244,7 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 		if hasReport {
 			r.fitness = fitnessOf(voter.HostID(), voters, reports)
 		} else {
-			r.fitness = own // the host is down or runs an older binary, so it counts as neither fitter nor less fit
+			r.fitness = own // the host is down, so it counts as neither fitter nor less fit
 		}
 		r.advance(own, hasReport)
 		g.voters[voter] = r

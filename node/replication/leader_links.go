@@ -336,8 +336,7 @@ func (l *linkMonitor) ownReport() *hostReport {
 		if peer.isLossy() {
 			state |= linkLossyOut
 		}
-		// Only the peer knows whether its calls to this host work. Without a report, as from an older binary, they are
-		// assumed to work.
+		// Only the peer knows whether its calls to this host work. Without a report, they are assumed to work.
 		fromPeer := linkOut
 		if peer.report != nil {
 			fromPeer = peer.report.links[l.self]

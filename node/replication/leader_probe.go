@@ -15,10 +15,9 @@ import (
 //	request:   caller's host ID | padding
 //	response:  process ID(8) | padding | latency in ns(8) | flags(1) | count(4) | for each link: host ID, linkState(1)
 //
-// The response to an empty request is only the process ID. Binaries from before level (protocol version) 10 give that
-// response to every request, so probes are safe at any level.
+// The response to an empty request is only the process ID.
 
-// The flags in a response. Binaries of level 10 know only probeDiskFull.
+// The flags in a response.
 const (
 	probeDiskFull = 1
 	// Bits 1 and 2 hold the diskState.

@@ -23,8 +23,7 @@ import (
 // Raft's main loop is blocked while it reads the pipe. A second task therefore aborts the transfer if the sender goes
 // silent.
 //
-// A poll is an empty chunk after the last one. Older binaries do not poll: they wait for the result in the response to
-// the last chunk.
+// A poll is an empty chunk after the last one.
 
 const (
 	// snapshotPollInterval is how long a poll waits for Raft's result before it gets an empty response.
@@ -77,13 +76,12 @@ func (g *Groups) handleSnapshotChunk(call *rpc.Call) {
 
 // snapshotChunk is one decoded request of a transfer.
 type snapshotChunk struct {
-	number      uint32 // the number of the receiving replica
-	transferID  uint64
-	offset      uint64
-	request     *raft.InstallSnapshotRequest // nil except in the first chunk
-	data        []byte
-	isLast      bool
-	senderPolls bool // false if the sender is an older binary
+	number     uint32 // the number of the receiving replica
+	transferID uint64
+	offset     uint64
+	request    *raft.InstallSnapshotRequest // nil except in the first chunk
+	data       []byte
+	isLast     bool
 }
 
 func (c *snapshotChunk) isFirst() bool { return c.request != nil }
@@ -93,7 +91,6 @@ func decodeChunk(b []byte) (*snapshotChunk, error) {
 	chunk := &snapshotChunk{number: d.u32(), transferID: d.u64(), offset: d.u64()}
 	flags := d.u8()
 	chunk.isLast = flags&chunkLast != 0
-	chunk.senderPolls = flags&chunkPolls != 0
 	if flags&chunkFirst != 0 {
 		chunk.request = d.installHeader()
 	}
@@ -156,8 +153,7 @@ func (g *Groups) receiveChunk(call *rpc.Call) ([]byte, error) {
 // screenSnapshot checks the first chunk of a transfer. If the transfer may begin, both results are nil.
 //
 // The transfer is unnecessary if the sender is a deposed leader, or if the replica already has all entries that the
-// snapshot covers (snapshot_overlap.go). screenSnapshot then returns the final response in place of Raft, provided that
-// the sender polls. Older senders cannot accept such an early response.
+// snapshot covers (snapshot_overlap.go). screenSnapshot then returns the final response in place of Raft.
 func (g *Groups) screenSnapshot(call *rpc.Call, chunk *snapshotChunk) (finalResponse []byte, err error) {
 	req := chunk.request
 	r, instance, err := g.targetReplica(call, chunk.number, req.RPCHeader)
@@ -167,7 +163,7 @@ func (g *Groups) screenSnapshot(call *rpc.Call, chunk *snapshotChunk) (finalResp
 	last := logEnd{term: req.LastLogTerm, index: req.LastLogIndex}
 	term := instance.raft.CurrentTerm()
 	senderIsDeposed := req.Term < term
-	if chunk.senderPolls && (senderIsDeposed || r.hasEntry(instance, last)) {
+	if senderIsDeposed || r.hasEntry(instance, last) {
 		// Success acknowledges the entries that the snapshot covers, so the log is flushed to make them durable.
 		response := &raft.InstallSnapshotResponse{Term: term, Success: !senderIsDeposed}
 		return encodeInstallResponse(response), r.logs.flush()
@@ -175,18 +171,14 @@ func (g *Groups) screenSnapshot(call *rpc.Call, chunk *snapshotChunk) (finalResp
 	return nil, r.checkSnapshot(last) // fails if the installation would lose acknowledged entries
 }
 
-// awaitInstall waits for Raft's result after all chunks have arrived. If the sender polls, awaitInstall returns an
-// empty response after snapshotPollInterval, or an error if the installation is stuck.
+// awaitInstall waits for Raft's result after all chunks have arrived. After snapshotPollInterval it returns an empty
+// response, or an error if the installation is stuck.
 func (g *Groups) awaitInstall(call *rpc.Call, chunk *snapshotChunk, incoming *incomingSnapshot) ([]byte, error) {
-	var pollTimeout <-chan time.Time
-	if chunk.senderPolls {
-		timer := g.host.Clock.NewTimer(snapshotPollInterval)
-		defer timer.Stop()
-		pollTimeout = timer.C()
-	}
+	timer := g.host.Clock.NewTimer(snapshotPollInterval)
+	defer timer.Stop()
 	select {
 	case <-incoming.finished:
-	case <-pollTimeout:
+	case <-timer.C():
 		return nil, g.checkInstallProgress(chunk.number, incoming)
 	case <-call.Context().Done():
 		return nil, errNotAccepting

@@ -63,24 +63,21 @@ func newSlowFollower(t *testing.T, restores time.Duration) (c *testCluster, lead
 	return c, leader, follower, want
 }
 
-// The answer to a snapshot got lost. The sender hears at once that the replica has it, unless the sender is of a
-// program that would not understand.
+// The answer to a snapshot got lost. The sender hears at once that the replica has it.
 func TestASnapshotThatIsRestoredIsNotInstalledAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := layTestCluster(t, 1, changingConfig()).add(t)
 		for i, c := range []struct {
-			flags       byte
 			index, term uint64
 			restored    int
 		}{
-			{flags: chunkPolls, index: 100, term: 1, restored: 1},
-			{flags: chunkPolls, index: 100, term: 1, restored: 1},
-			{index: 100, term: 1, restored: 2},
-			{flags: chunkPolls, index: 101, term: 1, restored: 3},
-			{flags: chunkPolls, index: 101, term: 2, restored: 4},
+			{index: 100, term: 1, restored: 1},
+			{index: 100, term: 1, restored: 1},
+			{index: 101, term: 1, restored: 2},
+			{index: 101, term: 2, restored: 3},
 		} {
 			content := make([]byte, 8) // the time; there are no operations
-			answer := sendChunk(t, h, uint64(i), c.flags|chunkFirst|chunkLast, &raft.InstallSnapshotRequest{
+			answer := sendChunk(t, h, uint64(i), chunkFirst|chunkLast, &raft.InstallSnapshotRequest{
 				Term: 2, LastLogIndex: c.index, LastLogTerm: c.term, Size: int64(len(content)),
 			}, content)
 			d := decoder{b: answer}

@@ -88,8 +88,7 @@ func TestASnapshotLeavesTheEntriesBehindIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := loneFollower(t)
 		require.True(t, h.takes(noops(logEnd{1, 1}, 2, 5, 0)))
-		require.NoError(t, h.install(logEnd{2, 4}, chunkLast|chunkPolls))
-		require.ErrorContains(t, h.install(logEnd{2, 4}, chunkLast), "too old", "its sender takes no early answer")
+		require.NoError(t, h.install(logEnd{2, 4}, chunkLast))
 		require.Equal(t, uint64(6), h.replica.logs.lastIndex())
 	})
 }

@@ -33,7 +33,7 @@ const (
 	chunkFirst = 1
 	chunkLast  = 2
 	// chunkPolls says that the sender accepts Raft's result in the response to any chunk, and polls if the response to
-	// the last chunk is empty. Older binaries do not set it. They expect the result in the response to the last chunk.
+	// the last chunk is empty. Every sender does so, and only receivers of level 12 still read the flag.
 	chunkPolls = 4
 )
 
