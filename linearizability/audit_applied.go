@@ -1,7 +1,5 @@
 package linearizability
 
-import "regexp"
-
 // This file has the types for the input of the audit: the commands that a replica applied, and their results. A backend
 // logs them when it runs with --apply-log. The comment of slot.ApplyLog describes the text, and audit_reading.go parses
 // it.
@@ -19,26 +17,12 @@ type Applied struct {
 	AtMs int64
 	// Seen is when the first replica reported that it had applied the entry, in nanoseconds since the start of the run.
 	Seen int64
-	// Commands is the text of the entry's commands and results. It is the same on every replica, except that older
-	// versions of chasqui omit some details (see Same).
+	// Commands is the text of the entry's commands and results. It is the same on every replica.
 	Commands string
 }
 
-// fieldNames matches the details that older versions omit from the text: the names of fields, and the note "locked"
-// (see appliedCommand.undecryptable).
-var fieldNames = regexp.MustCompile(`\w+=|\+?\blocked\b`)
-
-// Same reports whether a and b, as logged by two replicas, have the same time, commands and results. It ignores the
-// details that only newer versions log.
-func (a *Applied) Same(b *Applied) bool {
-	if a.AtMs != b.AtMs {
-		return false
-	}
-	if a.Commands == b.Commands {
-		return true
-	}
-	return fieldNames.ReplaceAllString(a.Commands, "") == fieldNames.ReplaceAllString(b.Commands, "")
-}
+// Same reports whether a and b, as logged by two replicas, have the same time, commands and results.
+func (a *Applied) Same(b *Applied) bool { return a.AtMs == b.AtMs && a.Commands == b.Commands }
 
 // appliedCommand is one command and its result.
 type appliedCommand struct {

@@ -3,7 +3,6 @@ package linearizability
 import (
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -654,20 +653,11 @@ func TestMessagesCanBeGivenUp(t *testing.T) {
 }
 
 // Hosts of level 5 leave out the names of fields.
-func TestReplicasOfTwoVersionsSayTheSame(t *testing.T) {
+func TestReplicasMustSayTheSame(t *testing.T) {
 	named := Applied{Commands: "delete/queue=7/partition=0/session=9/seq=4/lowWater=2/settings=1/seq=1:receive=3/ok/ok"}
-	for text, same := range map[string]bool{"delete/7/0/9/4/2/1/1:3/ok/ok": true,
-		"delete/7/0/9/4/2/1/1:3/ok/handle-expired": false} {
-		require.Equal(t, same, named.Same(&Applied{Commands: text}), text)
-		want, err := parseCommands(named.Commands)
-		require.NoError(t, err)
-		got, err := parseCommands(text)
-		require.NoError(t, err)
-		require.Equal(t, same, reflect.DeepEqual(want, got), text)
-	}
+	require.True(t, named.Same(&Applied{Commands: named.Commands, Seen: 1}))
 	require.False(t, named.Same(&Applied{Commands: named.Commands, AtMs: 1}))
-	passed := Applied{Commands: "receive/7/0/0/0/0/1/9:0:/ok/aa:1:1+locked"}
-	require.True(t, passed.Same(&Applied{Commands: strings.TrimSuffix(passed.Commands, "+locked")}))
+	require.False(t, named.Same(&Applied{Commands: strings.Replace(named.Commands, "ok/ok", "ok/handle-expired", 1)}))
 	_, err := parseCommands(strings.Replace(named.Commands, "receive=", "received=", 1))
 	require.ErrorContains(t, err, `field "receive" is called received`)
 }

@@ -104,10 +104,9 @@ const (
 	repeatsMax, repeatGap = 3, 3 * time.Second
 )
 
-// sharpen repeats a fault of a drawn scenario, and aims further faults at its operations. Releases have known bugs, so
-// their seeds stay as they are.
+// sharpen repeats a fault of a drawn scenario, and aims further faults at its operations.
 func (s *Scenario) sharpen(bounds size) *Scenario {
-	if len(s.Faults) == 0 || s.hasRelease() {
+	if len(s.Faults) == 0 {
 		return s
 	}
 	d := &drawer{Scenario: s, size: bounds, random: world.Stream(s.Seed, "draw/aim")}

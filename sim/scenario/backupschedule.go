@@ -44,9 +44,9 @@ func scheduledBackups() feature {
 	return feature{
 		name:   scheduledBackupsName,
 		about:  "the machines take turns making backups to one destination, and delete old backups",
-		stream: "backup-turns", chance: 0.4, draw: (*drawer).backupSchedule, newOnly: true,
-		needs: "topology.together, and no release: the simulated machine of a release mounts no shared disk",
-		fits:  func(s *Scenario) bool { return s.Topology.Together && !s.hasRelease() },
+		stream: "backup-turns", chance: 0.4, draw: (*drawer).backupSchedule,
+		needs: "topology.together",
+		fits:  func(s *Scenario) bool { return s.Topology.Together },
 		has:   func(s *Scenario) bool { return s.BackupSchedule != nil },
 		validate: func(s *Scenario) error {
 			if b := s.BackupSchedule; b.Every < time.Second || b.Keep < 1 {

@@ -119,9 +119,6 @@ func fiveReplicas() feature {
 		remove: func(s *Scenario) { s.Topology.Replicas = 0 }}
 }
 
-// hasNewLayout reports whether releases lack the layout, or have known bugs with it.
-func (t *Topology) hasNewLayout() bool { return t.Tiebreaker || t.Replicas > 0 || t.Zones == 2 }
-
 // hasUnevenZones reports whether a replacement can give a zone a majority that it did not have.
 func (s *Scenario) hasUnevenZones() bool {
 	t := &s.Topology
@@ -135,7 +132,7 @@ func (f *Fault) killsBackend() bool {
 // unevenZones lets a host die whose replicas can only go to another zone.
 func unevenZones() feature {
 	return feature{name: "uneven-zones", about: "a backend host dies, and its replacement could give a zone a majority",
-		chance: 0.6, newOnly: true, staysSmall: true,
+		chance: 0.6, staysSmall: true,
 		when: func(s *Scenario) bool { return s.hasUnevenZones() && len(s.Faults) > 0 },
 		draw: func(d *drawer) {
 			if slices.ContainsFunc(d.Faults, d.takesCopy) {

@@ -34,7 +34,6 @@ const (
 	laterDiskChance          = 0.5
 	joinTime                 = 5 * time.Second // in which a new host mostly gets its data
 	cellFaultsMax            = 4
-	serveCellsLevel          = 8 // of the first release whose "chasqui serve" has further cells
 	// In a part of the seeds the data centers are in different cities.
 	distantChance = 0.1
 	distant       = 30 * time.Millisecond
@@ -74,7 +73,7 @@ func drawOn(seed uint64, bounds size, t Topology) *Scenario {
 func (d *drawer) backlog() {
 	t := &d.Topology
 	t.OpenMessages, t.RunMessages = []int{2, 8, 40}[d.random.IntN(3)], 1+d.random.IntN(8)
-	t.OpenMessages = t.ReleasedOpenMessages()
+	t.OpenMessages = t.AmpleOpenMessages()
 }
 
 func (d *drawer) virtualIPs() {
@@ -97,33 +96,6 @@ func (s *Scenario) hasRelease() bool {
 	return released
 }
 
-// spareRelease takes away what releases are known not to survive.
-func (d *drawer) spareRelease() {
-	s := d.Scenario
-	if release, _ := ReleaseOf(s.Versions); release.Level <= 8 && slices.Contains(s.Kinds(), MetadataReplaced) {
-		// A new metadata host that restarts beside a lost host raises its term. These releases do not adopt the term of a
-		// learner, so the new host deposes each leader.
-		s.Faults = slices.DeleteFunc(s.Faults, func(f Fault) bool { return f.Kind == PowerAll })
-	}
-	if slices.ContainsFunc(s.Kinds(), func(k FaultKind) bool { return k.is(damagesData) }) {
-		// A released manager gives a new replica its vote beside a lost one. The slot stops if that replica then dies.
-		s.Faults = slices.DeleteFunc(s.Faults, func(f Fault) bool {
-			return f.Stays && slices.ContainsFunc(s.Topology.Of(RoleBackend), func(h Host) bool {
-				return h.Spare && f.hits([]string{h.Name})
-			})
-		})
-	}
-	for i := range s.Faults {
-		switch f := &s.Faults[i]; {
-		case f.Kind != FullDisk:
-		case f.Arg == RoomLeast:
-			f.Arg = RoomEnough
-		default:
-			f.Arg %= RoomLeast // which is enough for neither version
-		}
-	}
-}
-
 // work gives the workload all else that the cluster can do. Most seeds get a network of queues and topics.
 func (d *drawer) work() {
 	plan, seed := &d.Workload, d.Seed
@@ -133,25 +105,20 @@ func (d *drawer) work() {
 	if !slices.Contains(d.Kinds(), CellRemoved) { // queues without a leader stay in their cell
 		workload.DrawLeaderless(plan, world.Stream(seed, "draw/leaderless"), requestsPerSecondDefault, d.disksStay())
 	}
-	_, released := ReleaseOf(d.Versions) // it may not know the following
-	if !released {
-		workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
-		if d.Network.Far == distant {
-			plan.AddConsumersToLimitedQueues()
-		}
-		workload.DrawFIFO(plan, world.Stream(seed, "draw/fifo"))
-		workload.DrawSource(plan, world.Stream(seed, "draw/source"))
-		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
+	workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
+	if d.Network.Far == distant {
+		plan.AddConsumersToLimitedQueues()
 	}
+	workload.DrawFIFO(plan, world.Stream(seed, "draw/fifo"))
+	workload.DrawSource(plan, world.Stream(seed, "draw/source"))
+	workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
 		plan.Network = workload.DrawNetwork(random, d.Offers())
-		if !released {
-			workload.DrawBatchSizes(&plan.Network, world.Stream(seed, "draw/batch-sizes"))
-			workload.DrawRedrives(&plan.Network, world.Stream(seed, "draw/redrives"))
-			workload.DrawSignatures(&plan.Network, world.Stream(seed, "draw/signatures"))
-			workload.DrawStrays(&plan.Network, world.Stream(seed, "draw/strays"))
-			workload.DrawExtremes(&plan.Network, world.Stream(seed, "draw/extremes"))
-		}
+		workload.DrawBatchSizes(&plan.Network, world.Stream(seed, "draw/batch-sizes"))
+		workload.DrawRedrives(&plan.Network, world.Stream(seed, "draw/redrives"))
+		workload.DrawSignatures(&plan.Network, world.Stream(seed, "draw/signatures"))
+		workload.DrawStrays(&plan.Network, world.Stream(seed, "draw/strays"))
+		workload.DrawExtremes(&plan.Network, world.Stream(seed, "draw/extremes"))
 	}
 	if slices.ContainsFunc(plan.Network.Edges, func(e workload.Edge) bool { return e.Largest }) {
 		d.Topology.SegmentBytes = largestSegmentBytes
@@ -295,12 +262,8 @@ func (d *drawer) versions() {
 		return
 	}
 	d.Versions = VersionNext
-	// The backups of releases have known bugs.
-	if d.random.IntN(2) == 0 && d.BackupEvery == 0 && !d.Topology.hasNewLayout() {
-		releases := slices.DeleteFunc(beside(), func(r Release) bool {
-			return d.Topology.Together && d.Topology.Cells > 1 && r.Level < serveCellsLevel
-		})
-		d.Versions = releases[world.Stream(d.Seed, "draw/release").IntN(len(releases))].Name()
+	if d.random.IntN(2) == 0 {
+		d.Versions = lastRelease().Name()
 	}
 	all := d.random.IntN(2) == 0
 	for _, h := range d.Topology.Hosts() {

@@ -83,9 +83,9 @@ func (d *drawer) faults() {
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 }
 
-// rottenBacklog lets parts of long backlogs rot on all hosts, once. Releases cannot put them together.
+// rottenBacklog lets parts of long backlogs rot on all hosts, once.
 func (d *drawer) rottenBacklog() {
-	possible := d.Topology.OpenMessages > 0 && d.Offers().All
+	possible := d.Topology.OpenMessages > 0
 	if d.random.Float64() >= rottenBacklogChance || !possible {
 		return
 	}

@@ -152,13 +152,8 @@ const (
 	Failpoint FaultKind = "failpoint"
 )
 
-const (
-	// RoomEnough is the room in bytes that a disk must have left for a host of e4df03bc, or of an earlier version, to
-	// go on with: its segments are of a MiB at most.
-	RoomEnough = 8 << 20
-	// RoomLeast is the same for this version. It is hardly any, because hosts keep what they need.
-	RoomLeast = 200 << 10
-)
+// RoomLeast is the free space in bytes with which a host continues. It is hardly any, because hosts keep what they need.
+const RoomLeast = 200 << 10
 
 // FaultSort describes a kind of fault.
 type FaultSort struct {

@@ -23,9 +23,8 @@ type feature struct {
 	// stream names the random numbers of the draw; the default is the name. Rows may continue the stream of an earlier
 	// row.
 	stream string
-	// when restricts the draw further, and newOnly keeps it from the seeds with a release.
-	when    func(s *Scenario) bool
-	newOnly bool
+	// when restricts the draw further.
+	when func(s *Scenario) bool
 
 	// fits reports whether a scenario can have the feature, and needs says so in words. validate checks its settings.
 	fits     func(s *Scenario) bool
@@ -112,7 +111,7 @@ func (s *Scenario) drawFeatures(bounds size) {
 		d.random = streams[stream]
 		// The number is drawn even if the feature does not fit, so that the next rows of the stream get the same numbers.
 		chosen := f.chance == always || d.random.Float64() < f.chance
-		if chosen && f.possible(s) && !(f.newOnly && s.hasRelease()) {
+		if chosen && f.possible(s) {
 			f.draw(d)
 		}
 	}

@@ -68,8 +68,8 @@ var features = []feature{
 	step("work", (*drawer).work),
 	option(func(s *Scenario) *bool { return &s.Topology.Issuer }, feature{
 		name: "issuer", about: "frontends fetch the keys of a token issuer, which fails and rotates its key",
-		chance: 0.4, newOnly: true,
-		needs: "topology.protected", fits: func(s *Scenario) bool { return s.Topology.Protected }}),
+		chance: 0.4,
+		needs:  "topology.protected", fits: func(s *Scenario) bool { return s.Topology.Protected }}),
 	setting(func(s *Scenario) *int { return &s.Sleeps }, feature{
 		name: "sleeps", about: "at the end all clocks jump ahead by minutes or months, and deadlines must hold",
 		chance: 0.4, draw: func(d *drawer) { d.Sleeps = 1 + d.random.IntN(sleepsMax) }}),
@@ -78,29 +78,29 @@ var features = []feature{
 	setting(func(s *Scenario) *time.Duration { return &s.ExportAt }, feature{
 		name: "export", about: "an operator exports the messages from copies of the data directories",
 		stream: "rescues", chance: always, draw: (*drawer).export}),
-	{chance: always, newOnly: true, draw: (*drawer).networkCommands},
+	{chance: always, draw: (*drawer).networkCommands},
 	option(func(s *Scenario) *bool { return &s.Mistakes }, feature{
 		name: "mistakes", about: "operators interrupt and retry their commands",
-		stream: "operators", chance: 0.35, newOnly: true}),
+		stream: "operators", chance: 0.35}),
 	setting(func(s *Scenario) *string { return &s.Errand }, feature{
 		name: "errands", about: "an operator changes an identity, a key, partitions or a virtual IP that is in use",
-		stream: "operators", chance: 0.4, newOnly: true,
+		stream: "operators", chance: 0.4,
 		when: func(s *Scenario) bool { return len(s.possibleAdminTasks()) > 0 },
 		draw: func(d *drawer) { d.Errand = oneOf(d, d.possibleAdminTasks()) }, validate: (*Scenario).validateAdminTask}),
 	option(func(s *Scenario) *bool { return &s.Views }, feature{
-		name: "views", about: "an operator peeks, traces, and reads the web console", chance: 0.3, newOnly: true}),
+		name: "views", about: "an operator peeks, traces, and reads the web console", chance: 0.3}),
 	option(func(s *Scenario) *bool { return &s.SmallLimits }, feature{
 		name: "small-limits", about: "hosts keep few audit records, heartbeats and copies of migrated partitions",
-		stream: "rare", chance: 0.2, newOnly: true}),
+		stream: "rare", chance: 0.2}),
 	// It replaces the other migrations, because the leader waits while a partition migrates.
 	setting(func(s *Scenario) *bool { return &s.Topology.Rebalances }, feature{
 		name: "rebalancing", about: "a few requests make a slot too busy, so that its partitions migrate or split",
-		stream: "rare", chance: 0.25, newOnly: true, when: func(s *Scenario) bool { return s.Topology.MigrateEvery > 0 },
+		stream: "rare", chance: 0.25, when: func(s *Scenario) bool { return s.Topology.MigrateEvery > 0 },
 		draw: func(d *drawer) { d.Topology.Rebalances, d.Topology.MigrateEvery = true, 0 }}),
-	{stream: "rare", chance: always, newOnly: true, draw: (*drawer).episodes},
-	{stream: "flood", chance: always, newOnly: true, draw: (*drawer).flood},
+	{stream: "rare", chance: always, draw: (*drawer).episodes},
+	{stream: "flood", chance: always, draw: (*drawer).flood},
 	{name: "queue-rate", about: "an operator temporarily rate-limits all queues",
-		chance: 0.3, newOnly: true, when: func(s *Scenario) bool { return s.Topology.Protected }, draw: (*drawer).queueRate,
+		chance: 0.3, when: func(s *Scenario) bool { return s.Topology.Protected }, draw: (*drawer).queueRate,
 		has:    func(s *Scenario) bool { return s.Topology.QueueRate > 0 },
 		remove: func(s *Scenario) { s.Topology.QueueRate, s.Topology.QueueRateFor = 0, 0 }},
 	setting(func(s *Scenario) *string { return &s.Restarts }, feature{
@@ -146,11 +146,9 @@ var features = []feature{
 		chance: 0.4, needs: "hosts with keys, and no shards", fits: (*Scenario).canLoseMetadataHost}),
 	loss(feature{name: LossDispensable, about: "a host or a zone is destroyed as soon as chasqui reports that it can " +
 		"survive that",
-		chance: 0.3, newOnly: true, draw: (*drawer).twoZones, needs: "no fault " + string(BacklogRot),
+		chance: 0.3, draw: (*drawer).twoZones, needs: "no fault " + string(BacklogRot),
 		fits: (*Scenario).canLoseDispensable}),
 	step("loss", func(d *drawer) { d.Topology.SpareMetadata += d.sparesForLosses() }),
-
-	{chance: always, when: (*Scenario).hasRelease, draw: (*drawer).spareRelease},
 
 	step("liveness", (*drawer).liveness),
 	ending("core", "at the end faults persist outside a healthy majority, which must serve and lead"),

@@ -47,8 +47,4 @@ func (d *drawer) retiredKey() {
 }
 
 // signTopics lets topics sign, because the keyring protects the key of the signatures too.
-func (d *drawer) signTopics() {
-	if d.Offers().All {
-		d.Workload.Network.Sign()
-	}
-}
+func (d *drawer) signTopics() { d.Workload.Network.Sign() }

@@ -101,9 +101,9 @@ func (s *Scenario) validateShortage() error {
 	return nil
 }
 
-// ReleasedOpenMessages is OpenMessages for hosts that run a release. With fewer messages than consumers want ahead of
-// them, a release would spill and reload the same messages all the time.
-func (t *Topology) ReleasedOpenMessages() int {
+// AmpleOpenMessages is OpenMessages, raised to the number of messages that consumers want ahead of them. With fewer,
+// bodies are stored on disk, and the releases before that feature would spill and reload the same messages all the time.
+func (t *Topology) AmpleOpenMessages() int {
 	return max(t.OpenMessages, 10+t.RunMessages, 3*t.RunMessages)
 }
 
@@ -111,6 +111,6 @@ func (s *Scenario) storesBodies() bool { return s.Topology.OpenMessages == 1 }
 
 func (s *Scenario) removeStoredBodies() {
 	if s.storesBodies() {
-		s.Topology.OpenMessages = s.Topology.ReleasedOpenMessages()
+		s.Topology.OpenMessages = s.Topology.AmpleOpenMessages()
 	}
 }

@@ -62,14 +62,6 @@ var apart = []struct {
 	{"lost-catalog", "metadata-replaced",
 		"only the metadata hosts that bootstrapped a cluster can recover from this loss"},
 	{"serve", "lost-catalog", "chasqui refuses to continue without two of its first three machines"},
-	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
-		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
-		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views " +
-		"stray-webhooks subscription-redrive topic-signatures webhook-github webhook-s3 webhook-standard webhook-stripe " +
-		"damaged-at-fifo-source source-of-chasqui source-of-dead-letters webhook-command forwarded-copies fifo-forward",
-		"releases lack it, or have known bugs in it"},
-	{"release", "episodes apply-command redrive-command rebalancing small-limits",
-		"the durations and limits of a release cannot be reduced"},
 	{"relapses", "bit-rot misdirected-write", "any two of three hosts must be a healthy majority"},
 	{"core still-leaders", "catch-up", "a run has only one ending with persistent faults"},
 	{"outer-links sick-backlog", "catch-up still-leaders", "a run has only one ending with persistent faults"},
@@ -86,7 +78,6 @@ var apart = []struct {
 	{"uneven-zones", "metadata-replaced", "its host stays dead, and after a replacement no backend host may be missed"},
 	{"five-replicas", "cells cell-removed lost-cell", "additional cells have three backend hosts"},
 	{"five-replicas", "lost-hosts", "five replicas survive the loss of two hosts"},
-	{"release", "tiebreaker five-replicas", "releases lack it, or have known bugs in it"},
 	{"release", "next-version", "a run has two versions, and one of them is the current version"},
 }
 
@@ -101,9 +92,6 @@ func needsServe(name string) bool {
 func whyApart(a, b string) string {
 	if needsServe(b) && !needsServe(a) {
 		return whyApart(b, a)
-	}
-	if needsServe(a) && b == "release" {
-		return "the simulated machine of a release mounts no shared disk"
 	}
 	if needsServe(a) {
 		return whyApart("serve", b)
@@ -121,9 +109,6 @@ func whyApart(a, b string) string {
 		}
 	}
 	for _, f := range features {
-		if f.newOnly && (a == "release" && b == f.name || b == "release" && a == f.name) {
-			return "releases lack it"
-		}
 		if a == f.name && b == string(Growth) && !slices.Contains(aloneFeatures, a) {
 			return "it is generated only for clusters that begin with three machines"
 		}

@@ -30,7 +30,7 @@ func (r *Relapse) weakens() bool { return r.Kind == SlowSync || r.OneLink && r.K
 func relapses() feature {
 	return setting(func(s *Scenario) **Relapse { return &s.Relapse }, feature{
 		name: "relapses", about: "at the end a fault hits each new leader, until one host has been hit twice",
-		chance: 0.15, newOnly: true, draw: (*drawer).relapse, validate: (*Scenario).validateRelapse,
+		chance: 0.15, draw: (*drawer).relapse, validate: (*Scenario).validateRelapse,
 		needs: "hosts without yields, wild clocks and hidden damage, because any two of three must be a healthy majority",
 		fits:  func(s *Scenario) bool { return !s.Yields && !slices.ContainsFunc(s.Topology.Hosts(), s.ails) }})
 }

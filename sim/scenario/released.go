@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"chasqui/node/level"
 )
 
 // Release is a released version of the program. Each later version opens what it stored.
@@ -36,9 +34,10 @@ func Releases() []Release {
 	return all
 }
 
-// beside returns the released versions that work in one cluster with this one.
-func beside() []Release {
-	return slices.DeleteFunc(Releases(), func(r Release) bool { return r.Level < level.Supported().Oldest })
+// lastRelease returns the only released version that works in one cluster with this one.
+func lastRelease() Release {
+	all := Releases()
+	return all[len(all)-1]
 }
 
 // Name returns what Scenario.Versions calls the version.
@@ -48,7 +47,7 @@ func (r Release) Name() string { return r.Commit[:8] }
 func ReleaseOf(version string) (_ Release, ok bool) {
 	all := Releases()
 	if version == VersionPrevious {
-		return all[len(all)-1], true
+		return lastRelease(), true
 	}
 	i := slices.IndexFunc(all, func(r Release) bool { return r.Name() == version })
 	if i < 0 {

@@ -53,7 +53,7 @@ func TestTheManualSaysHowToUpgradeFromEachRelease(t *testing.T) {
 	require.NoError(t, err)
 	for _, r := range Releases() {
 		way := "with all hosts stopped"
-		if slices.Contains(beside(), r) {
+		if r == lastRelease() {
 			way = "host by host"
 		}
 		require.Regexp(t, "(?m)^\\| .*`"+r.Name()+"`.* \\| \\[?"+way, string(manual))
@@ -68,20 +68,6 @@ func TestAChangedFormatHasALevelOfItsOwn(t *testing.T) {
 	if changed != "" {
 		require.Greater(t, level.Newest, last.Level,
 			"formats of the last release have changed, so raise the level in node/level/level.go:\n%s", changed)
-	}
-}
-
-// Hosts of earlier versions end themselves if a full disk has as little room as it may have now.
-func TestReleasedVersionsHaveMoreRoom(t *testing.T) {
-	for seed := range uint64(2000) {
-		s := Draw(seed)
-		if _, released := ReleaseOf(s.Versions); !released {
-			continue
-		}
-		for _, f := range s.Faults {
-			enough := f.Arg < RoomLeast || f.Arg >= RoomEnough
-			require.True(t, f.Kind != FullDisk || enough, "seed %d: %+v", seed, f)
-		}
 	}
 }
 

@@ -218,8 +218,7 @@ func (s *Scenario) validateFields() error {
 
 // Offers returns the features that the cluster has for clients.
 func (s *Scenario) Offers() workload.Offers {
-	_, released := ReleaseOf(s.Versions)
-	return workload.Offers{Logs: s.Topology.Shards == 0, Keys: s.Topology.Protected, All: !released}
+	return workload.Offers{Logs: s.Topology.Shards == 0, Keys: s.Topology.Protected}
 }
 
 // MovesHosts reports whether an operator adds, drains or removes backend hosts or cells, adds slots, or replaces

@@ -60,7 +60,7 @@ func (s *Scenario) HasSickBacklog() bool {
 func sickBacklog() feature {
 	return feature{name: "sick-backlog", about: "at the end one disk is full or unreadable, " +
 		"and a backlog must still be delivered",
-		chance: 0.6, newOnly: true, has: (*Scenario).HasSickBacklog,
+		chance: 0.6, has: (*Scenario).HasSickBacklog,
 		when: func(s *Scenario) bool {
 			return s.endsWithCore() && 0 < s.Topology.MaxMemory && s.Topology.MaxMemory < largestMemory
 		},

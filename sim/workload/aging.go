@@ -35,11 +35,11 @@ type Aging struct {
 	asker    asker
 	random   *rand.Rand
 	queues   []*agingQueue
-	schedule *cronSchedule // nil if the cluster offers no schedules
-	topic    *agingTopic   // nil if it offers no FIFO topics
-	backlog  *agingQueue   // nil unless a backlog waits for its check
-	serial   int           // makes names unique
-	failure  error         // the first broken rule; no request is made after it
+	schedule *cronSchedule
+	topic    *agingTopic // nil if the cluster offers no FIFO topics
+	backlog  *agingQueue // nil unless a backlog waits for its check
+	serial   int         // makes names unique
+	failure  error       // the first broken rule; no request is made after it
 }
 
 // AgingOptions describe the cluster that an [Aging] uses.
@@ -53,8 +53,8 @@ type AgingOptions struct {
 	Leaderless bool
 	// KeyService says that the frontends have a key service, so that they cannot use a key of another name.
 	KeyService bool
-	// SpareMemory says that the hosts have enough memory to keep the messages of topics for a deleted queue.
-	SpareMemory bool
+	// FeedsDeleted says that the cluster has the level and the memory to keep the messages of topics for a deleted queue.
+	FeedsDeleted bool
 	// Resident is how many messages of a partition stay in memory. If it is 0, no backlog is made.
 	Resident int
 	// Slack is how far the clocks of the service may be from the clock of Env.
@@ -101,13 +101,11 @@ func NewAging(options AgingOptions) *Aging {
 	a := &Aging{AgingOptions: options, asker: newAsker(options.Env, options.Endpoint, options.Key, "aging"),
 		random: options.Env.Random("aging")}
 	a.drawQueues()
-	if a.Offers.All {
-		a.startSchedule()
-	}
-	if a.Offers.All && a.Offers.Logs {
+	a.startSchedule()
+	if a.Offers.Logs {
 		a.startTopic()
 	}
-	if a.Offers.All && a.Resident > 0 && a.Resident <= residentMax {
+	if a.Resident > 0 && a.Resident <= residentMax {
 		a.startBacklog()
 	}
 	return a
@@ -124,9 +122,7 @@ func (a *Aging) Deadlines() (deadlines []time.Time) {
 			}
 		}
 	}
-	if a.schedule != nil {
-		deadlines = append(deadlines, a.schedule.lastRun(a.Env.Time()).Add(a.schedule.period))
-	}
+	deadlines = append(deadlines, a.schedule.lastRun(a.Env.Time()).Add(a.schedule.period))
 	if a.topic != nil && a.topic.dead != nil {
 		for _, m := range a.topic.dead.messages {
 			deadlines = append(deadlines, m.due.from, m.due.to)
@@ -149,7 +145,7 @@ func (a *Aging) Send() error {
 	if a.topic != nil {
 		a.publish(nil)
 	}
-	if a.topic != nil && a.Restore != nil && a.SpareMemory && a.random.IntN(2) == 0 {
+	if a.topic != nil && a.Restore != nil && a.FeedsDeleted && a.random.IntN(2) == 0 {
 		a.publishToDeleted()
 	}
 	return a.failure
@@ -171,10 +167,8 @@ func (a *Aging) Check(asleep time.Time) error {
 			a.repeatSend(q)
 		}
 	}
-	if a.schedule != nil {
-		a.checkSchedule(asleep, awake)
-		a.checkNextRun()
-	}
+	a.checkSchedule(asleep, awake)
+	a.checkNextRun()
 	if a.topic != nil {
 		a.checkTopic()
 	}

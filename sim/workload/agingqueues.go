@@ -48,11 +48,7 @@ func (a *Aging) drawQueues() {
 		q.url = a.createQueue(q.name, q.attributes)
 		a.queues = append(a.queues, &q)
 	}
-	delayMax := shortDelayMax
-	if a.Offers.All {
-		delayMax = AgingMax
-	}
-	add(agingQueue{name: "aging", delayMax: delayMax,
+	add(agingQueue{name: "aging", delayMax: AgingMax,
 		attributes: map[string]string{"ChasquiPartitions": strconv.Itoa(1 + a.random.IntN(2))}})
 	add(agingQueue{name: "aging.fifo", fifo: true, attributes: map[string]string{"FifoQueue": "true"}})
 	if a.Offers.Logs {

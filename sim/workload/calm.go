@@ -25,8 +25,6 @@ const calmBacklog, answersSpread = 60, 300 * time.Millisecond
 const markersDrain = 5 * time.Second
 
 // EndPolls lets the sources answer all receives that are under way. Some may be those of frontends that have died.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) EndPolls() {
 	for _, s := range r.sources {
 		s.pollsEnded++
@@ -35,8 +33,6 @@ func (r *Run) EndPolls() {
 
 // SendCalmly has each way in bring one more message, and has the consumers take them. Producers behind a source send
 // there. All messages have arrived when Running returns 0.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SendCalmly(key func() *Key) {
 	// A receive that needs the key service may count, although that service cannot be reached.
 	r.with(func(l *ledger.Ledger) {
@@ -53,8 +49,6 @@ func (r *Run) SendCalmly(key func() *Key) {
 
 // ChangeSourceKeys has the owners of queues wait, and then set other keys for their sources. It follows SendCalmly.
 // The owners are done when Running returns 0.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) ChangeSourceKeys(wait time.Duration) (changes bool) {
 	r.locked(func() { r.now, r.producers = draining, 1 }) // until all have started
 	defer r.ended(&r.producers)
@@ -76,8 +70,6 @@ func (r *Run) ChangeSourceKeys(wait time.Duration) (changes bool) {
 
 // SendBacklogs is SendCalmly for the sources that deliver at most once. It follows EndPolls and waits, so that no
 // receive with an earlier key is under way.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SendBacklogs(wait time.Duration) {
 	r.locked(func() { r.now, r.producers = draining, 1 }) // until all have started
 	defer r.ended(&r.producers)
@@ -96,8 +88,6 @@ func (r *Run) SendBacklogs(wait time.Duration) {
 }
 
 // EndCalm says that messages may meet faults again, and that the network may go on once more.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) EndCalm() {
 	r.with(func(l *ledger.Ledger) {
 		l.EndCalm()

@@ -11,8 +11,6 @@ import (
 type Offers struct {
 	// Logs also stands for FIFO topics. Keys says that the frontends have a keyring, which a key service needs.
 	Logs, Keys bool
-	// All is false if a released version takes part. Then queues only push, and logs only have consumers.
-	All bool
 }
 
 // nodesEnough is the size from which on a network gets no nodes that it can do without.
@@ -33,7 +31,7 @@ func DrawNetwork(random *rand.Rand, offers Offers) Network {
 	for range d.pick(2, 2, 3) {
 		fifo := d.chance(0.5)
 		switch dice := random.Float64(); {
-		case dice < 0.45 && d.All:
+		case dice < 0.45:
 			d.topic(fifo && d.Logs)
 		case dice > 0.75 && d.Logs:
 			d.log(fifo, true)
@@ -63,7 +61,7 @@ func (d *networkDrawing) habits() {
 				!slices.ContainsFunc(d.Edges, func(in Edge) bool {
 					return in.DeadLetter == n.Name || in.To == n.Name && (in.Kind == GroupEdge || in.Kind == SourceEdge)
 				})
-			n.AtMostOnce = plain && d.rich(0.5)
+			n.AtMostOnce = plain && d.chance(0.5)
 		}
 	}
 	for _, e := range d.Edges {
@@ -74,9 +72,6 @@ func (d *networkDrawing) habits() {
 	}
 }
 
-// rich is true with a probability if the cluster can do everything.
-func (d *networkDrawing) rich(p float64) bool { return d.All && d.chance(p) }
-
 // more is true with a probability while the network is small.
 func (d *networkDrawing) more(p float64) bool { return d.named < nodesEnough && d.chance(p) }
 
@@ -84,11 +79,11 @@ func (d *networkDrawing) more(p float64) bool { return d.named < nodesEnough && 
 // nodes that are there make no circle.
 func (d *networkDrawing) begin(kind NodeKind, name string, fifo bool) Node {
 	d.named++
-	n := Node{Name: fmt.Sprintf("%s-%d", name, d.named), Kind: kind, Key: d.Keys && d.rich(0.3)}
+	n := Node{Name: fmt.Sprintf("%s-%d", name, d.named), Kind: kind, Key: d.Keys && d.chance(0.3)}
 	if fifo {
 		n.Name += fifoSuffix
 	}
-	if d.rich(0.5) || kind == TopicNode {
+	if d.chance(0.5) || kind == TopicNode {
 		n.KeeperMs = 1000 + d.random.IntN(3000)
 	}
 	if n.KeeperMs > 0 && kind != LogNode && d.chance(0.2) {
@@ -153,7 +148,7 @@ func (d *networkDrawing) log(fifo, root bool) string {
 		}
 		d.Nodes = append(d.Nodes, group)
 	}
-	if d.rich(0.3) {
+	if d.chance(0.3) {
 		d.wayOut(&n, true)
 	}
 	return d.finish(n, root)
@@ -162,8 +157,8 @@ func (d *networkDrawing) log(fifo, root bool) string {
 // plain adds a queue that is no log and no consumer group. A root needs a way in.
 func (d *networkDrawing) plain(name string, fifo, root, deleted bool) string {
 	n := d.begin(QueueNode, name, fifo)
-	n.Exact, n.Partitions = !fifo && d.rich(0.25), d.pick(1, 1, 1, 2)
-	if d.rich(0.15) {
+	n.Exact, n.Partitions = !fifo && d.chance(0.25), d.pick(1, 1, 1, 2)
+	if d.chance(0.15) {
 		n.DelaySeconds = 1 + d.random.IntN(2)
 	}
 	if d.wayOut(&n, !deleted); deleted {
@@ -187,7 +182,7 @@ func (d *networkDrawing) finish(n Node, root bool) string {
 		d.Edges = append(d.Edges, e)
 	}
 	forwards := slices.ContainsFunc(d.Edges, func(e Edge) bool { return e.From == n.Name && e.Kind == ForwardEdge })
-	if n.Kind == QueueNode && !forwards && d.rich(1.5*chance) {
+	if n.Kind == QueueNode && !forwards && d.chance(1.5*chance) {
 		source := &Source{Refused: d.perhaps(0.5, 0.1), Slow: d.perhaps(0.5, 0.2), Silent: d.perhaps(0.5, 0.1),
 			Empty: d.perhaps(0.5, 0.5)}
 		if n.deduplicates() {
@@ -198,10 +193,10 @@ func (d *networkDrawing) finish(n Node, root bool) string {
 		}
 		add(Edge{Kind: SourceEdge, Source: source, ChangeMs: 2000 + d.random.IntN(6000)})
 	}
-	if n.Kind == QueueNode && !n.deduplicates() && d.rich(2*chance) {
+	if n.Kind == QueueNode && !n.deduplicates() && d.chance(2*chance) {
 		add(Edge{Kind: ScheduleEdge, EveryMs: 1000 * d.pick(2, 3, 4), Change: d.perhaps(0.6, 0.3)})
 	}
-	if d.rich(chance) {
+	if d.chance(chance) {
 		add(Edge{Kind: WebhookEdge, Format: webhookFormats[d.random.IntN(len(webhookFormats))]})
 	}
 	if d.chance(chance) || root && len(d.Edges) == ways {
@@ -214,17 +209,16 @@ func (d *networkDrawing) finish(n Node, root bool) string {
 // wayOut adds the way out of a queue, and returns it.
 func (d *networkDrawing) wayOut(n *Node, mayDeadLetter bool) *Edge {
 	e := Edge{Kind: ConsumeEdge, From: n.Name}
-	grouped := slices.ContainsFunc(d.Edges, func(e Edge) bool { return e.Kind == GroupEdge && e.To == n.Name })
 	switch dice := d.random.Float64(); {
-	case dice < 0.25 && d.All:
+	case dice < 0.25:
 		e.Kind = ForwardEdge
-	case dice > 0.7 && d.All, !d.All && !grouped:
-		e.Kind, e.Format, e.Signed = PushEdge, []string{"", lambdaFormat}[d.random.IntN(2)], d.rich(0.5)
+	case dice > 0.7:
+		e.Kind, e.Format, e.Signed = PushEdge, []string{"", lambdaFormat}[d.random.IntN(2)], d.chance(0.5)
 	}
 	if d.fails(&e); e.Kind == ConsumeEdge {
 		e.Silent, e.Refused = 0, e.Refused/2
 	}
-	if mayDeadLetter && d.All && d.more(0.4) {
+	if mayDeadLetter && d.more(0.4) {
 		d.addDeadLetters(&e, n.fifo())
 	}
 	d.Edges = append(d.Edges, e)

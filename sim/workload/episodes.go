@@ -148,8 +148,6 @@ func (r *Run) startEpisodes() {
 }
 
 // EpisodeMessages returns how many messages all queues together can have stored for episodes and for Network.Trial.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) EpisodeMessages() (most int) {
 	r.locked(func() { most = r.unrecordedMessages })
 	return most

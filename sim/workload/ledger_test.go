@@ -254,7 +254,7 @@ func TestAnAllowanceCoversOnlyItsMessages(t *testing.T) {
 func TestEachWayInMeetsEachWayOut(t *testing.T) {
 	met := map[string]bool{}
 	for seed := range uint64(2000) {
-		network := DrawNetwork(rand.New(rand.NewPCG(seed, 0)), Offers{Logs: seed%4 > 0, Keys: true, All: seed%8 > 0})
+		network := DrawNetwork(rand.New(rand.NewPCG(seed, 0)), Offers{Logs: seed%4 > 0, Keys: true})
 		require.NoError(t, network.validate(), "seed %d", seed)
 		for _, n := range newGraph(&network, nil).nodes {
 			for _, in := range n.in {

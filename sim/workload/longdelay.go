@@ -27,8 +27,6 @@ func (e *episode) longDelay() {
 
 // LostDelay reports whether a restored cluster lacks the message of LongDelay, or no longer delays it. began is when
 // the backup began. It asks until the service answers, so the caller must bound the time.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) LostDelay(env Env, key *Key, began time.Duration) bool {
 	const name, attribute = EpisodePrefix + string(LongDelay) + "-queue", "ApproximateNumberOfMessagesDelayed"
 	saved := false

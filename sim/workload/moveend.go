@@ -40,8 +40,6 @@ func (s *sender) sendsThere(t *thread, producer int) bool {
 
 // EndMove has an operator end the move of a FIFO queue or try to go back, and reports whether there is such a move.
 // leap must put all wall clocks forward. The operator is done when Running returns 0.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) EndMove(key func() *Key, console Console, leap func(time.Duration)) bool {
 	i := slices.IndexFunc(r.senders, func(s *sender) bool {
 		fed := func(e *edge) bool { return e.dead == s.to && r.sources[e.From] != nil } // that move would end first

@@ -12,8 +12,6 @@ import (
 // is SendDoomed, the loss and the renewal, Repair, SendAgain, RepairPushes and Resume.
 
 // SendDoomed has the ways into topics, or the other ones, bring one more message. No consumer takes it.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SendDoomed(key func() *Key, topics bool) {
 	r.options.Key = key
 	r.locked(func() { r.restored, r.arrived, r.now, r.producers = true, false, draining, 1 }) // until Resume
@@ -28,8 +26,6 @@ func (r *Run) SendDoomed(key func() *Key, topics bool) {
 func (s *sender) sendsAgain() bool { return s.Kind != ScheduleEdge && !s.book.Unsaved() }
 
 // Busy reports whether SendDoomed, Repair or SendAgain is still at work.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Busy() (busy bool) {
 	r.locked(func() { busy = r.producers > 1 })
 	return busy
@@ -37,8 +33,6 @@ func (r *Run) Busy() (busy bool) {
 
 // Repair gives up all messages so far. The owners set their secrets and schedules again, and purge their queues.
 // They forget the secrets of pushes.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Repair(key func() *Key) {
 	r.options.Key = key
 	r.with(func(l *ledger.Ledger) {
@@ -101,8 +95,6 @@ func (o *owner) repair() {
 }
 
 // SendAgain has each way in bring a message in each of its message groups.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SendAgain() {
 	for _, s := range r.senders {
 		if s.sendsAgain() {
@@ -116,8 +108,6 @@ func (r *Run) SendAgain() {
 }
 
 // RepairPushes has the owners set the secrets of pushes again. Messages must have waited for them.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) RepairPushes() {
 	for _, e := range r.edges {
 		if e.Signed && !e.from.book.Deleted() && !e.from.book.Unsaved() {

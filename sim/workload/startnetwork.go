@@ -62,8 +62,6 @@ func (r *Run) Created() bool {
 }
 
 // UnderWay counts the messages of the network that were sent before one time, and arrived after another.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) UnderWay(from, to time.Duration) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,8 +71,6 @@ func (r *Run) UnderWay(from, to time.Duration) int {
 // Rewind says that the cluster of a run that has drained and ended is lost, and that a backup will take over from it.
 // The backup was made between the two times, and the sources get back what they have deleted since. Outstanding then
 // has the messages of the network that must arrive again.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Rewind(began, ended time.Duration) {
 	r.with(func(l *ledger.Ledger) {
 		r.restored, r.arrived, r.now = true, false, draining
@@ -92,15 +88,11 @@ func (r *Run) Rewind(began, ended time.Duration) {
 }
 
 // Damaged says that a file of the backup is restored later than the others. accepted says that its queues open before.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Damaged(accepted bool) {
 	r.with(func(l *ledger.Ledger) { l.DamageBackup(accepted) })
 }
 
 // SetPassive says whether the cluster is a copy, which must not push or fetch.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SetPassive(passive bool) {
 	r.locked(func() { r.passive = passive })
 }
@@ -111,8 +103,6 @@ func (r *Run) isPassive() (passive bool) {
 }
 
 // SetOutage says whether the network's consumers and all sources are down. No outage outlasts production.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) SetOutage(outage bool) {
 	r.locked(func() { r.outage = outage })
 }
@@ -124,8 +114,6 @@ func (r *Run) inOutage() (outage bool) {
 
 // Reconnect gives the network an Options.Key. If early is set, its producers go on without waiting for the restoration:
 // each way in that the backup has brings one more message for each of its orders.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Reconnect(key func() *Key, early bool) {
 	if r.options.Key = key; early {
 		r.restartSenders(false)
@@ -133,8 +121,6 @@ func (r *Run) Reconnect(key func() *Key, early bool) {
 }
 
 // Resume lets the rest of the network go on, after Reconnect and the restoration.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Resume() {
 	r.with((*ledger.Ledger).EndRestore)
 	r.restartSenders(true)
@@ -158,8 +144,6 @@ func (r *Run) restartSenders(schedules bool) {
 }
 
 // Arrived reports whether all messages have arrived that must after Rewind. The consumers go on until Stop.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Arrived() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,8 +155,6 @@ const KeptFor = 3 * day
 
 // Park has each way in bring one more message, after the run has drained and ended. No consumer runs, so the messages
 // stay in their queues while the cluster sleeps. They are all sent when Running returns 0.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Park(key func() *Key) { r.sendOnceMore(key) }
 
 // sendOnceMore has each way in bring one more message, after the run has drained and ended.
@@ -191,8 +173,6 @@ func (r *Run) sendOnceMore(key func() *Key) {
 }
 
 // Wake starts the consumers after Park and a sleep of less than KeptFor. They end when nothing is Outstanding.
-//
-// Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) Wake() {
 	r.noteSleep()
 	r.receiveOnceMore()

@@ -1,7 +1,5 @@
 package checkers
 
-//lint:file-ignore SA1019 the steps of workload.Run are deprecated only for other programs
-
 import (
 	"fmt"
 	"time"

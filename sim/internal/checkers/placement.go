@@ -117,7 +117,7 @@ func (c *Placement) Check() error {
 // checkMajorities demands that no zone has most replicas of a slot, if the first hosts of its cell allow that. So it
 // also judges the first places of slots, which checkChange does not see.
 func (c *Placement) checkMajorities(said string) {
-	if c.crowded || c.Cluster.Versions.Release.Level > 0 || c.operatorRemoves() {
+	if c.crowded || c.Cluster.Versions.OpensRelease() || c.operatorRemoves() {
 		return
 	}
 	status, _ := cluster.ReadPlacement(said)

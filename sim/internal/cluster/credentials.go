@@ -25,7 +25,7 @@ const issuerName = "issuer-keys"
 
 // AdmitsCertificates reports whether the metadata hosts have an authority. They get its file before the sleeps.
 func (f *Files) AdmitsCertificates() bool {
-	return f.Scenario.Topology.Secured && f.Scenario.Sleeps > 0 && f.Scenario.Offers().All
+	return f.Scenario.Topology.Secured && f.Scenario.Sleeps > 0
 }
 
 // IssuerURL returns the URL of the issuer in tokens.

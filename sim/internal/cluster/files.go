@@ -96,15 +96,10 @@ const settingsFolder = "lost+found"
 
 // setting returns the name of a file that an operator makes for frontends.
 func (f *Files) setting(name string) string {
-	switch {
-	case !f.Scenario.Topology.Together:
-		return name
-	case f.cluster.Versions.Release.Level == 0:
-		return settingsFolder + "/" + name
-	case name == KeyringName:
+	if !f.Scenario.Topology.Together {
 		return name
 	}
-	return settingsFolder // a simulated release reads no file in a folder, and needs only the keys of the issuer
+	return settingsFolder + "/" + name
 }
 
 // FrontendFiles returns the files that a host needs for the role of a frontend.

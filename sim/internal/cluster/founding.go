@@ -59,8 +59,7 @@ func (c *Cluster) serveLine(m *Member) []string {
 	if c.Files.providesKeyring() && !m.Spec.Tiebreaker {
 		args = append(args, "--keyring=/data/"+c.Files.setting(KeyringName))
 	}
-	// Released versions need the flag on a spare machine too, although it has a new token.
-	if m.Rejoin && (!m.Invited || m.Spec.Spare && m.NextIsOther && c.Versions.Release.Level > 0) {
+	if m.Rejoin && !m.Invited {
 		args = append(args, "--rejoin")
 	}
 	return slices.Concat(args, catalogArgs(t), replicaArgs(t), c.scheduleArgs())

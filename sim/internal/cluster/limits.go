@@ -43,9 +43,9 @@ func (c *Cluster) knobs() []string {
 func (c *Cluster) memoryVariables(m *Member) (env []string) {
 	t := &c.Scenario.Topology
 	open := t.OpenMessages
-	if m.NextIsOther && c.Versions.Release.Level > 0 {
-		open = t.ReleasedOpenMessages()
-	} else if t.MaxMemory > 0 { // one full queue stops all queues of a release
+	if m.NextIsOther && c.Versions.OpensRelease() {
+		open = t.AmpleOpenMessages()
+	} else if t.MaxMemory > 0 {
 		env = append(env, fmt.Sprint("CHASQUI_MAX_MEMORY=", t.MaxMemory))
 	}
 	if t.OpenMessages > 0 {

@@ -248,7 +248,7 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		c.reinviteManager(m)
 	case end.Code == ExitError && m.InvitedBeforeSleep && causes.Has(exitcause.NeedsInvitation):
 		c.Reinvite(m) // the invitation has expired
-	case end.Code == ExitFailed && badDisk && !(c.Versions.Release.Level == 0 && damagedAtStart.MatchString(end.Detail)):
+	case end.Code == ExitFailed && badDisk && !damagedAtStart.MatchString(end.Detail):
 	case m.GivenUp && badDisk && (end.Code == ExitDamaged || end.Code == ExitError):
 		m.Presence = Removed // with an empty disk it would join as a new host
 	case end.Code == ExitDamaged && badDisk, end.Code == ExitError && badDisk && causes.Has(exitcause.NeedsData):
@@ -264,9 +264,6 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		c.Wipe(m)
 		m.Rejoin = true
 		c.Reinvite(m)
-	case end.Code == ExitError && m.Harm == Damaged && c.Versions.Release.Level > 0 && len(c.Consoles) > 0 &&
-		m.Spec.Role == scenario.RoleServe && ownPin.MatchString(end.Detail):
-		c.Reinvite(m) // releases store the known keys without a checksum, and the host's own entry may rot
 	case end.Code == ExitError && badDisk:
 		c.Files.restoreDamaged(m, causes, end.Detail)
 	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && causes.Has(exitcause.NoSpaceToBegin):

@@ -101,21 +101,6 @@ func (v *Versions) refused(m *Member, causes exitcause.Causes) bool {
 	return v.Outdated(m) && causes.Has(exitcause.TooOld)
 }
 
-// CorrectClocks has an operator set the clocks of frontends that refuse all signatures, if a balancer has a release up
-// to level 8. Only later balancers keep clients away from such a frontend.
-func (v *Versions) CorrectClocks() {
-	if !v.Scenario.Topology.Protected || v.Release.Level == 0 || v.Release.Level > 8 ||
-		!slices.ContainsFunc(v.cluster.OfRole(scenario.RoleBalancer), func(m *Member) bool { return m.NextIsOther }) {
-		return
-	}
-	for _, m := range v.cluster.OfRole(scenario.RoleFrontend) {
-		if v.Scenario.ClockLeapsOn(m.Spec.Name) {
-			v.cluster.Tell([]*Member{m}, "operator", "the clock of "+m.Spec.Name+" is corrected")
-			m.Host.JumpWall(-m.Host.WallSkew())
-		}
-	}
-}
-
 // RuleRefused: no host goes on with the earlier version after the level has risen.
 const RuleRefused = "earlier-refused"
 

@@ -37,7 +37,6 @@ func (in *Injector) Heal() {
 	in.cluster.Tell(nil, "phase", "the faults end; what stays: "+cluster.OrNone(staying))
 	in.endFaults()
 	in.cluster.Congest(0)
-	in.cluster.Versions.CorrectClocks()
 	in.Clients.KeepQueues() // administrators stop deleting queues
 	in.Healed, in.frontendsLate = true, in.lastFrontendStops()
 	in.joinsLate = in.Scenario.Topology.Together &&

@@ -33,14 +33,6 @@ func replaceMetadata(in *Injector, a *Active) bool {
 				}
 				in.cluster.RemoveAsAdvised(in.cluster.HostOperator(), end)
 				in.Operator.Sleep(cluster.RetryPause)
-				if !in.upgradeFor(end) {
-					continue
-				}
-				for _, m := range in.cluster.OfRole(scenario.RoleMetadata) {
-					if m.Presence == cluster.Removed { // the level would wait for it
-						in.cluster.HostOperator().Run(in.Operator, []string{"host", "revoke", m.Spec.Name}, 0)
-					}
-				}
 			}
 		}
 		lose := func(m *cluster.Member) {

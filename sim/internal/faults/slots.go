@@ -33,7 +33,7 @@ func addSlots(in *Injector, a *Active) bool {
 				if cluster.Succeeded(end) || leaves {
 					break
 				}
-				if !in.upgradeFor(end) && in.Clients.Drained() && in.lacksHosts(cell) {
+				if in.Clients.Drained() && in.lacksHosts(cell) {
 					in.cluster.Tell(nil, "operator", "too few backend hosts are left for more slots")
 					in.Excuse(outcome.TooFewHosts, a.At, in.World.Now(), true)
 					in.cluster.OperatorBusy = false

@@ -269,7 +269,7 @@ func (e *AdminTask) keyring() {
 	const file = "/data/" + cluster.KeyringName
 	hasBackups := e.Scenario.BackupEvery > 0 || e.Scenario.BackupSchedule != nil
 	e.copyKeyring()
-	if e.Scenario.Offers().All { // later backups carry the keyring, and follow its rotation
+	if e.Cluster.Versions.Release.Level == 0 { // the last release has no passphrases
 		e.try("keyring", "set-passphrase", file, "--passphrase=/data/"+passphraseFile, e.control())
 	}
 	if e.try("keyring", "add", file) && e.handOutKeyring() &&

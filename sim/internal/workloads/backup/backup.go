@@ -2,8 +2,6 @@
 // the history.
 package backup
 
-//lint:file-ignore SA1019 the steps of workload.Run are deprecated only for other programs
-
 import (
 	"fmt"
 	"math/rand/v2"

@@ -1,7 +1,5 @@
 package backup
 
-//lint:file-ignore SA1019 the steps of workload.Run are deprecated only for other programs
-
 import (
 	"encoding/json"
 	"errors"

@@ -72,10 +72,9 @@ func (w *Sessions) webToken(named, signing int, claims map[string]any) string {
 	return text + "." + base64.RawURLEncoding.EncodeToString(signature)
 }
 
-// makeRole has an administrator make the role. The answer of an attempt may be lost, so each has another name. Beside
-// a released version there can be none.
+// makeRole has an administrator make the role. The answer of an attempt may be lost, so each has another name.
 func (w *Sessions) makeRole(env workload.Env) {
-	if !w.Scenario.Offers().All || w.NoRole {
+	if w.NoRole {
 		return
 	}
 	trust := []string{"--trust=" + w.Cluster.Files.IssuerURL(), "--subject=program"}

@@ -59,11 +59,6 @@ func (l *Liveness) Finale() error {
 		return nil
 	}
 	l.Faults.LiftAll()
-	if l.Cluster.Versions.Release.Level > 0 { // it does not keep the rules
-		if err := l.Cluster.Versions.CompleteUpgrade(); err != nil {
-			return err
-		}
-	}
 	l.plan = cmp.Or(l.Scenario.Liveness, &scenario.Liveness{})
 	return l.Do(outcome.RuleServes, "liveness", l.plan.At+livenessTime, l.run, func() string {
 		return fmt.Sprintf("the operator's commands have not finished within %v", livenessTime)

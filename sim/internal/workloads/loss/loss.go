@@ -91,11 +91,6 @@ func (w *Losses) Finale() error {
 	}
 	// The loss takes more than the product promises to survive already.
 	w.Faults.LiftAll()
-	if w.Cluster.Versions.Release.Level > 0 { // it lacks the commands
-		if err := w.Cluster.Versions.CompleteUpgrade(); err != nil {
-			return err
-		}
-	}
 	for _, name := range w.Scenario.Losses {
 		if err := w.checkLoss(name); err != nil || len(w.Result.Violations) > 0 {
 			return err

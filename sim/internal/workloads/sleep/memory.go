@@ -3,7 +3,6 @@ package sleep
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"chasqui/sim/internal/cluster"
@@ -24,20 +23,10 @@ func (s *Sleeps) checkReleased() {
 			return
 		}
 		if s.Operator.Now() > began+releasedWithin {
-			if !s.releaseRepeatedDeadLetters() {
-				s.ViolateAlways(RuleReleased, wrong)
-			}
+			s.ViolateAlways(RuleReleased, wrong)
 			return
 		}
 	}
-}
-
-// releaseRepeatedDeadLetters recognizes a known bug of the releases up to level 8. A leader that replays its log after
-// months transfers dead letters again (TestAFinishedMoveIsNotTransferredAgain).
-func (s *Sleeps) releaseRepeatedDeadLetters() bool {
-	return s.Cluster.Versions.Release.Level > 0 && s.Cluster.Versions.Release.Level <= 8 &&
-		slices.ContainsFunc(s.Cluster.OfRole(scenario.RoleBackend), func(m *cluster.Member) bool { return m.RanOther }) &&
-		slices.ContainsFunc(s.queuesWithMessages(), func(q string) bool { return strings.Contains(q, `"dead-`) })
 }
 
 // checkMemory describes a host that holds too much, or returns "". It skips hosts that a fault keeps away.

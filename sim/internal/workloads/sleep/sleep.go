@@ -2,8 +2,6 @@
 // periods expire correctly.
 package sleep
 
-//lint:file-ignore SA1019 the steps of workload.Run are deprecated only for other programs
-
 import (
 	"cmp"
 	"fmt"
@@ -102,10 +100,9 @@ func (s *Sleeps) Finale() error {
 func (s *Sleeps) sleepAll() error {
 	options := workload.AgingOptions{Env: s.Operator, Endpoint: cluster.Endpoint, Slack: s.slack,
 		Offers: s.Scenario.Offers()}
-	// In released versions, the time of a queue without a leader is late after a suspension.
-	options.Leaderless = options.Offers.All && s.Scenario.KeepsLeaderless("")
+	options.Leaderless = s.Scenario.KeepsLeaderless("")
 	options.Resident = s.Scenario.Topology.OpenMessages
-	options.SpareMemory = s.Scenario.Topology.MaxMemory == 0
+	options.FeedsDeleted = s.Scenario.Topology.MaxMemory == 0 && s.Cluster.Versions.Release.Level == 0
 	options.KeyService = s.Scenario.Workload.Network.NeedsKey()
 	if len(s.Cluster.Consoles) > 0 {
 		options.Restore = func(queue string) workload.Ending {
@@ -164,7 +161,7 @@ func (s *Sleeps) sleepAll() error {
 
 // park leaves messages in the network before one sleep of a run, and reports whether it has done so.
 func (s *Sleeps) park(key *workload.Key) bool {
-	if s.parked || s.OriginalGone || !s.Scenario.Offers().All || len(s.Scenario.Workload.Whole().Nodes) == 0 {
+	if s.parked || s.OriginalGone || len(s.Scenario.Workload.Whole().Nodes) == 0 {
 		return false
 	}
 	s.parked = true
@@ -175,7 +172,7 @@ func (s *Sleeps) park(key *workload.Key) bool {
 
 // endMove begins to end a move, if the run has one. All hosts are suspended whenever the operator must wait.
 func (s *Sleeps) endMove(key *workload.Key) bool {
-	if s.OriginalGone || len(s.Cluster.Consoles) == 0 || !s.Scenario.Offers().All {
+	if s.OriginalGone || len(s.Cluster.Consoles) == 0 {
 		return false
 	}
 	s.AwaitClients()
