@@ -152,7 +152,7 @@ const (
 	Failpoint FaultKind = "failpoint"
 )
 
-// RoomLeast is the free space in bytes with which a host continues. It is hardly any, because hosts keep what they need.
+// RoomLeast is the free space in bytes with which a host continues. It is small, because hosts keep a reserve.
 const RoomLeast = 200 << 10
 
 // FaultSort describes a kind of fault.

@@ -25,6 +25,8 @@ type feature struct {
 	stream string
 	// when restricts the draw further.
 	when func(s *Scenario) bool
+	// turnsKnobs keeps the feature from the seeds with a release, which is built as it was, without package knobs.
+	turnsKnobs bool
 
 	// fits reports whether a scenario can have the feature, and needs says so in words. validate checks its settings.
 	fits     func(s *Scenario) bool
@@ -111,7 +113,7 @@ func (s *Scenario) drawFeatures(bounds size) {
 		d.random = streams[stream]
 		// The number is drawn even if the feature does not fit, so that the next rows of the stream get the same numbers.
 		chosen := f.chance == always || d.random.Float64() < f.chance
-		if chosen && f.possible(s) {
+		if chosen && f.possible(s) && !(f.turnsKnobs && s.hasRelease()) {
 			f.draw(d)
 		}
 	}

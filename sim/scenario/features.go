@@ -91,13 +91,14 @@ var features = []feature{
 		name: "views", about: "an operator peeks, traces, and reads the web console", chance: 0.3}),
 	option(func(s *Scenario) *bool { return &s.SmallLimits }, feature{
 		name: "small-limits", about: "hosts keep few audit records, heartbeats and copies of migrated partitions",
-		stream: "rare", chance: 0.2}),
+		stream: "rare", chance: 0.2, turnsKnobs: true}),
 	// It replaces the other migrations, because the leader waits while a partition migrates.
 	setting(func(s *Scenario) *bool { return &s.Topology.Rebalances }, feature{
 		name: "rebalancing", about: "a few requests make a slot too busy, so that its partitions migrate or split",
-		stream: "rare", chance: 0.25, when: func(s *Scenario) bool { return s.Topology.MigrateEvery > 0 },
+		stream: "rare", chance: 0.25, turnsKnobs: true,
+		when: func(s *Scenario) bool { return s.Topology.MigrateEvery > 0 },
 		draw: func(d *drawer) { d.Topology.Rebalances, d.Topology.MigrateEvery = true, 0 }}),
-	{stream: "rare", chance: always, draw: (*drawer).episodes},
+	{stream: "rare", chance: always, turnsKnobs: true, draw: (*drawer).episodes},
 	{stream: "flood", chance: always, draw: (*drawer).flood},
 	{name: "queue-rate", about: "an operator temporarily rate-limits all queues",
 		chance: 0.3, when: func(s *Scenario) bool { return s.Topology.Protected }, draw: (*drawer).queueRate,

@@ -102,7 +102,7 @@ func (s *Scenario) validateShortage() error {
 }
 
 // AmpleOpenMessages is OpenMessages, raised to the number of messages that consumers want ahead of them. With fewer,
-// bodies are stored on disk, and the releases before that feature would spill and reload the same messages all the time.
+// bodies are stored on disk, and early releases would spill and reload the same messages all the time.
 func (t *Topology) AmpleOpenMessages() int {
 	return max(t.OpenMessages, 10+t.RunMessages, 3*t.RunMessages)
 }

@@ -62,6 +62,7 @@ var apart = []struct {
 	{"lost-catalog", "metadata-replaced",
 		"only the metadata hosts that bootstrapped a cluster can recover from this loss"},
 	{"serve", "lost-catalog", "chasqui refuses to continue without two of its first three machines"},
+	{"release", "episodes apply-command redrive-command rebalancing small-limits", lacksKnobs},
 	{"relapses", "bit-rot misdirected-write", "any two of three hosts must be a healthy majority"},
 	{"core still-leaders", "catch-up", "a run has only one ending with persistent faults"},
 	{"outer-links sick-backlog", "catch-up still-leaders", "a run has only one ending with persistent faults"},
@@ -81,6 +82,8 @@ var apart = []struct {
 	{"release", "next-version", "a run has two versions, and one of them is the current version"},
 }
 
+const lacksKnobs = "the durations and limits of a release cannot be reduced"
+
 // ofBackups are features that only runs with backups have.
 var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}
 
@@ -92,6 +95,9 @@ func needsServe(name string) bool {
 func whyApart(a, b string) string {
 	if needsServe(b) && !needsServe(a) {
 		return whyApart(b, a)
+	}
+	if needsServe(a) && b == "release" {
+		return lacksKnobs
 	}
 	if needsServe(a) {
 		return whyApart("serve", b)

@@ -100,7 +100,7 @@
 // is paused. After the faults, a new backup must appear within two minutes, no more than --backup-keep may stay, and
 // "restore --check" must accept the newest. The lease is shortened to 2 s, and the destination is a directory that
 // never loses power. The checker compares hashes, and leaves the messages to the restore of an operator's backup. It
-// ends the schedule before the other finales.
+// ends the schedule before the other finales, and does not run beside a release.
 //
 // Deadlines (package sleep, and sim/workload/aging.go) checks that these end on time across sleeps: delays, visibility
 // timeouts, retention, deduplication, restore windows, schedules, retries of a FIFO topic, access keys, sessions and CA
