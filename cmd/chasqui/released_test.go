@@ -21,11 +21,8 @@ import (
 // releasedFile has what programs and scripts rely on since the last release, from flags to metrics and exported Go
 // names. Each line has a name and facts about it, between tabs. releasedvalues.json has what its commands print.
 //
-// Programs and scripts work with the next version as they are, so a test fails if any of it is gone. After a release,
-// add a line for it to sim/scenario/released.txt, record its interfaces again, and record its data directories:
-//
-//	go test ./cmd/chasqui -run TestWhatWasReleasedIsStillThere -release
-//	go test ./cmd/chasqui -run TestRecordedDataOfReleasesOpens -record
+// Programs and scripts work with the next version as they are, so a test fails if any of it is gone. docs/releasing.md
+// says how to record a release.
 const releasedFile = "testdata/released.txt"
 
 var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a release")
@@ -130,8 +127,7 @@ func TestWhatIsMissingFromARelease(t *testing.T) {
 func interfaces(t *testing.T) map[string][]string {
 	parser, err := newParser(new(commandLine), func(int) {})
 	require.NoError(t, err)
-	code := readSource(t, "../../linearizability", "../../node/rpc", "../../sim",
-		"../../sim/outcome", "../../sim/scenario", "../../sim/wasi", "../../sim/workload", "../../sim/world") // types of sim
+	code := readSource(t, "../../linearizability")
 	facts := map[string][]string{}
 	addCommand(facts, parser.Model.Node, code)
 	for _, m := range metrics.Table {
