@@ -34,7 +34,8 @@ func (w *sequenceWatcher) drain(queue string) map[string]string {
 	numbers, client := map[string]string{}, w.client([2]string{"any", "any"})
 	for {
 		got, err := client.ReceiveMessage(w.Context(), &sqs.ReceiveMessageInput{QueueUrl: drillURL(queue),
-			MaxNumberOfMessages: 10, WaitTimeSeconds: 2, AttributeNames: []types.QueueAttributeName{"All"}})
+			MaxNumberOfMessages: 10, WaitTimeSeconds: 2,
+			MessageSystemAttributeNames: []types.MessageSystemAttributeName{"All"}})
 		require.NoError(w, err)
 		if len(got.Messages) == 0 {
 			return numbers
