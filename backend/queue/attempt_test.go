@@ -4,12 +4,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
-// Replicas of the version before refuse a receive that only repeats, and all must have the same result.
-func TestAReceiveOnlyRepeatsFromItsLevelOn(t *testing.T) {
+func TestAReceiveOfNoMessagesOnlyRepeats(t *testing.T) {
 	m, id := NewState(), PartitionID{Queue: 1}
 	do := func(c Command) *Result {
 		c.Partition, c.SettingsVersion = id, 1
@@ -21,9 +18,6 @@ func TestAReceiveOnlyRepeatsFromItsLevelOn(t *testing.T) {
 	settings := &Settings{Name: "q.fifo", Version: 1, FIFO: true, RetentionMs: RetentionMsMax}
 	do(Command{Kind: KindConfigure, Settings: settings})
 	do(Command{Kind: KindSend, Sends: []Send{{Body: []byte("a"), Group: "g", DedupID: "a"}}})
-	m.Level = feature.RepeatOnlyReceive - 1
-	require.Equal(t, BadCommand, receive(0).Code)
-	m.Level = feature.RepeatOnlyReceive
 	require.Equal(t, &Result{}, receive(0), "there is nothing to repeat")
 	require.False(t, m.HasAttempt(id, "x"))
 	require.Len(t, receive(1).Messages, 1)

@@ -133,7 +133,7 @@ func (c *Capture) Read(id PartitionID, from CaptureCursor, readRecords RecordRea
 	scratch.lastSeq = p.lastSeq
 	scratch.bodySegments = p.bodySegments
 	scratch.gap = p.gap
-	scratch.level = c.snapshot.level
+	scratch.old = c.snapshot.old
 	if from.Spilled {
 		return part, p.readSpilled(scratch, part, from.At, readRecords)
 	}
@@ -200,7 +200,7 @@ func (p *partitionState) readSpilled(scratch *partition, part *CapturedPart, fro
 		// At older protocol levels, the list remembers no changes, so the queue's current delay is applied instead. That
 		// delay does not apply while the queue imports from another system, nor to messages from a message log.
 		hasQueueDelay := p.settings.FIFO && !p.settings.HasSource && m.content.fromLog == nil
-		if hasQueueDelay && !scratch.tracksPastSettings() {
+		if hasQueueDelay && scratch.old.noPastSettings {
 			m.visibleAtMs = m.sentMs + p.settings.DelayMs
 		}
 		part.Messages = append(part.Messages, p.toCaptured(m, scratch.clockMs))

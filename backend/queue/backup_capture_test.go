@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // backupRun makes a backup while messages move from one state to another.
@@ -70,7 +68,6 @@ func (b *backupRun) step(t *rapid.T) {
 		m := rapid.SampledFrom([]*State{b.source, b.target}).Draw(t, "folds")
 		b.on(m, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}})
 		b.source, b.target = restore(b.t, snapshotOf(b.t, b.source)), restore(b.t, snapshotOf(b.t, b.target))
-		b.source.Level, b.target.Level = feature.PauseMoves, feature.PauseMoves
 	}
 }
 
@@ -79,7 +76,6 @@ func (b *backupRun) step(t *rapid.T) {
 func TestABackupHasEachMessageOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := &backupRun{redriveRun: newRedriveRun(t, rapid.Bool().Draw(t, "fifo"), 1), deleted: map[string]bool{}}
-		b.source.Level, b.target.Level = feature.PauseMoves, feature.PauseMoves
 		steps := func(most int) {
 			for range rapid.IntRange(most/2, most).Draw(t, "steps") {
 				b.step(t)
@@ -158,9 +154,6 @@ func TestMovesRestForOneBackup(t *testing.T) {
 	apply := func(nowMs int64, w PauseMoves) Code {
 		return m.ApplyCommand(nowMs, &Command{Kind: KindPauseMoves, PauseMoves: &w}).Code
 	}
-	m.Level = feature.PauseMoves - 1
-	require.Equal(t, BadCommand, apply(1000, PauseMoves{Backup: 1, ForMs: 100}), "earlier programs do not know it")
-	m.Level = feature.PauseMoves
 	require.Nil(t, m.Capture(0))
 	require.Equal(t, OK, apply(1000, PauseMoves{Backup: 1, ForMs: 100}))
 	require.NotNil(t, m.Capture(1))
@@ -173,7 +166,10 @@ func TestMovesRestForOneBackup(t *testing.T) {
 	require.Nil(t, m.Capture(1))
 
 	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 1, ForMs: 100}))
-	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 2, ForMs: 100}), "a later one takes its place")
+	require.Equal(t, MovesPaused, apply(1200, PauseMoves{Backup: 2, ForMs: 100}))
+	require.NotNil(t, m.Capture(1))
+	m.SetLevel(9)
+	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 2, ForMs: 100}), "in a replay, a later one takes its place")
 	require.Nil(t, m.Capture(1))
 	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 1}))
 	require.True(t, m.MovesPaused(), "only its own backup ends it")
@@ -184,7 +180,7 @@ func TestMovesRestForOneBackup(t *testing.T) {
 // What a backup reads of a queue is in order, however it is stored, and with all that consumers are told.
 func TestACaptureIsReadInOrder(t *testing.T) {
 	r := newRedriveRun(t, true, 0)
-	r.source.Level, r.source.SegmentsOnDisk = feature.PauseMoves, true
+	r.source.SegmentsOnDisk = true
 	for i := range 40 {
 		r.send([]string{"a", "b"}[i%2])
 	}
@@ -236,7 +232,6 @@ func must(s *CapturedPart, err error) *CapturedPart {
 // A delay that is not over goes into the backup, and what has expired does not.
 func TestACaptureKnowsTime(t *testing.T) {
 	r := newRedriveRun(t, false, 0)
-	r.source.Level = feature.PauseMoves
 	r.send("")
 	r.nowMs += RetentionMsMax
 	r.source.Apply(r.nowMs, [][]byte{(&Command{Kind: KindPauseMoves,
@@ -266,7 +261,6 @@ func TestMessagesFromABackup(t *testing.T) {
 // captured.
 func TestASettlementWaitsForTheCapture(t *testing.T) {
 	r := newRedriveRun(t, false, 1)
-	r.source.Level, r.target.Level = feature.PauseMoves, feature.PauseMoves
 	r.send("")
 	r.receive(r.source, 1, 0)
 	require.Empty(t, r.receive(r.source, 1, 0), "it is set aside")
@@ -293,21 +287,19 @@ func TestALogReturnsFromABackup(t *testing.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
 			nowMs: 1_000_000,
 			next:  map[uint64]int{1: 0}}
-		l.state.Level, l.state.SegmentsOnDisk = feature.LogRestore, rapid.Bool().Draw(t, "disk")
+		l.state.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, stepsMax).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
 			l.step()
-			l.state.Level = feature.LogRestore // some steps make another state
 		}
 		l.state.ApplyCommand(l.nowMs, &Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 1000}})
-		c, disk := l.state.Capture(7), l.disk
+		source, c, disk := l.state, l.state.Capture(7), l.disk
 		records := func(run *Segment) ([]byte, error) { return disk[run.ID], nil }
 		saved := readAll(t, c, LogPart(PartitionID{Queue: 1}), records)
 		require.Len(t, saved.Messages, l.sent)
 
 		l.state, l.disk, l.nowMs = NewState(), map[SegmentID][]byte{}, l.nowMs+RetentionMsMax
-		l.state.Level = feature.LogRestore
 		l.configure(1, LogEnd)
 		transfer := func(id uint64, m Moved) {
 			for range rapid.IntRange(1, 2).Draw(t, "times") {
@@ -333,6 +325,7 @@ func TestALogReturnsFromABackup(t *testing.T) {
 			next := l.next[id]
 			for i, m := range readAll(t, c, PartitionID{Queue: id}, records).Messages {
 				m.Moved.Number, m.Moved.DelayMs = uint64(i)+1, 0
+				readEvicted(t, source, disk, &m)
 				l.apply(id, Command{Kind: KindTransfer, Transfer: &Transfer{Origin: BackupOrigin(7, 0),
 					Messages: []Moved{m.Moved}}})
 			}
@@ -343,6 +336,7 @@ func TestALogReturnsFromABackup(t *testing.T) {
 				}
 				got := l.apply(id, Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}}).Messages
 				require.Len(t, got, 1)
+				readEvicted(t, l.state, l.disk, &got[0])
 				require.Equal(t, fmt.Sprint(next), string(bytes.Fields(got[0].Body)[0]), "reader %d", id)
 				require.Equal(t, saved.Messages[next].Moved.SentMs, got[0].SentMs)
 				l.apply(id, Command{Kind: KindDelete, Deletes: []Handle{got[0].Handle()}})
@@ -352,11 +346,9 @@ func TestALogReturnsFromABackup(t *testing.T) {
 	})
 }
 
-// After a seek to a time, a reader passes what was sent before, and a backup knows that. Earlier programs have no logs
-// in backups.
+// After a seek to a time, a reader passes what was sent before, and a backup knows that.
 func TestABackupKnowsWhereAReaderWent(t *testing.T) {
 	m, log, group := NewState(), PartitionID{Queue: 1}, PartitionID{Queue: 2}
-	m.Level = feature.LogRestore
 	apply := func(nowMs int64, id PartitionID, c Command) Code {
 		c.Partition, c.SettingsVersion = id, 1
 		return m.ApplyCommand(nowMs, &c).Code
@@ -377,6 +369,4 @@ func TestABackupKnowsWhereAReaderWent(t *testing.T) {
 	back := Command{Kind: KindTransfer, Transfer: &Transfer{Origin: LogOrigin(7, 0),
 		Messages: []Moved{{Number: 1, SentMs: 5}}}}
 	require.Equal(t, BadCommand, apply(2000, group, back), "only a log takes back what it had")
-	m.Level = feature.LogRestore - 1
-	require.Equal(t, BadCommand, apply(2000, log, back))
 }

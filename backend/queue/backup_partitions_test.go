@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // Three slots are captured at different moments, while a partition migrates between them. The newest copy in the
@@ -17,9 +15,6 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 	walks := walkCount()
 	for seed := range uint64(walks) {
 		w := newWalk(t, seed)
-		for _, s := range w.slots {
-			s.Level = feature.PauseAllMoves
-		}
 		steps := func(most int) {
 			for range w.random.IntN(most) {
 				w.step()
@@ -57,7 +52,6 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 // backedUp returns a slot with one partition, and a function that executes a command on it.
 func backedUp(t *testing.T, settings Settings) (*State, func(Command) *Result) {
 	m := NewState()
-	m.Level = feature.PauseAllMoves
 	apply := func(c Command) *Result {
 		c.Partition, c.SettingsVersion = walked, 1
 		return m.Apply(1000, [][]byte{c.Encode()})[0].(*Result)

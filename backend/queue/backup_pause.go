@@ -3,7 +3,6 @@ package queue
 import (
 	"crypto/sha256"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -47,7 +46,7 @@ type PauseMoves struct {
 	Backup uint64
 	// ForMs is the duration of the pause, at most PauseMovesMsMax. 0 ends the pause, if it belongs to this backup.
 	ForMs int64
-	// All also pauses subscriptions and migrations. Releases before feature.PauseAllMoves do not set it.
+	// All also pauses subscriptions and migrations. It is false in old Raft entries.
 	All bool
 }
 
@@ -62,8 +61,7 @@ type movePause struct {
 func (s *State) pauseMoves(c *PauseMoves) *Result {
 	pausedByOther := s.MovesPaused() && s.movePause.backup != c.Backup
 	switch {
-	case c.ForMs > 0 && pausedByOther && s.Level >= feature.ConcurrentBackups:
-		// Reject the second backup. At older levels the next case applies instead, and that backup takes the pause over.
+	case c.ForMs > 0 && pausedByOther && !s.old.backupTakesOverPause:
 		return &Result{Code: MovesPaused}
 	case c.ForMs > 0:
 		s.movePause = movePause{backup: c.Backup, untilMs: s.nowMs + c.ForMs, all: c.All}

@@ -66,7 +66,7 @@ const (
 	payersMax   = 100
 )
 
-// A payer can also be an IAM role of an account (feature.RolePayers). A partition counts at most rolesMax roles
+// A payer can also be an IAM role of an account. A partition counts at most rolesMax roles
 // separately. Each further role is counted as its account. Roles have their own limit, so they never push an account
 // into OtherPayers.
 const rolesMax = 100

@@ -6,13 +6,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 func TestARepeatedBillCountsOnce(t *testing.T) {
 	m := NewState()
-	m.Level = feature.Billing
 	empty := RequestCount{Account: "1", Name: "orders", Payer: "2", Action: "EmptyReceive", Requests: 70}
 	lists := RequestCount{Account: "1", Payer: "1", Action: "ListQueues", Requests: 2}
 	bill := Command{Kind: KindBill, Session: 9, Seq: 1, LowWater: 1, Bill: &Bill{Counts: []RequestCount{lists, empty}}}
@@ -51,7 +48,6 @@ func TestARepeatedBillCountsOnce(t *testing.T) {
 
 func TestTheCountsOfAnHourHaveABound(t *testing.T) {
 	m := NewState()
-	m.Level = feature.Billing
 	for i := range 2*requestCountsMax + 1 {
 		asked := RequestCount{Name: fmt.Sprint(i % (requestCountsMax + 1)), Payer: "1", Action: "GetQueueUrl", Requests: 1}
 		bill := &Bill{Counts: []RequestCount{asked}}

@@ -52,9 +52,9 @@
 //   - A source is a queue in another system, whose messages a queue imports. But SourceARN uses the word as SQS does,
 //     for the queue that a dead letter came from. And KindImport belongs to migrations: a source's messages arrive with
 //     KindFetch.
-//   - A slot's level is its protocol version. The constants of package feature are the levels from which newer rules
-//     apply, so that replicas of two releases agree. A condition such as "level >= feature.X" keeps the old behaviour
-//     for older levels.
+//   - A slot's level is its protocol version. The constants of package feature are the levels from which unreleased
+//     rules apply, so that replicas of two releases agree. A condition such as "p.old.noOutcomes" keeps the behaviour
+//     of an earlier release, only for the replay of its Raft entries.
 //
 // # The core
 //
@@ -87,6 +87,7 @@
 //	check.go         validation of commands
 //	limits.go        limits
 //	level.go         protocol versions
+//	replay.go        the rules of earlier releases
 //
 // The scripts in testdata show each rule at work.
 //

@@ -65,7 +65,7 @@ func (s *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 
 	s.recordBaseline(p) // saves the counters for monitoring
 	s.advance(p)
-	p.applySettings(deletion.Settings, s.Level)
+	p.applySettings(deletion.Settings)
 	p.dropAtMs = s.nowMs + deletion.KeepMs
 	p.failTaskOnDelete()
 	s.applySplits(p)

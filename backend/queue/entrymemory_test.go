@@ -9,8 +9,6 @@ import (
 	"weak"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // regions is a state with some queues. It applies entries of several commands.
@@ -268,7 +266,6 @@ func TestAReceivedMessageDoesNotKeepItsEntryInMemory(t *testing.T) {
 // A consumer group may be deleted for good while it migrates with its log.
 func TestADroppedMigrantUsesNoEntryMemory(t *testing.T) {
 	r := newRegions(t, 1)
-	r.machine.Level = feature.Migration
 	log, group := PartitionID{Queue: 10}, PartitionID{Queue: 11}
 	for _, id := range []PartitionID{log, group} {
 		r.apply(&Command{Partition: id, Kind: KindConfigure, Settings: &Settings{
@@ -291,7 +288,6 @@ func TestADroppedMigrantUsesNoEntryMemory(t *testing.T) {
 
 func TestAPartitionThatMigratesKeepsItsEntriesUntilItHasLeft(t *testing.T) {
 	m, id := NewState(), PartitionID{Queue: 1}
-	m.Level = feature.Migration
 	for _, c := range []Command{
 		{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: RetentionMsMax}},
 		{Kind: KindSend, SettingsVersion: 1, Sends: []Send{{Body: make([]byte, 4*borrowBytesMin)}}},

@@ -45,10 +45,10 @@ func (s *State) findPartition(id PartitionID) (*partition, Code) {
 
 // prepare does all work that is due in p before command c is executed.
 func (s *State) prepare(p *partition, c *Command) {
-	s.recordBaseline(p)             // saves the counters for monitoring (stats_changes.go)
-	s.advance(p)                    // ends delays and visibility timeouts, and applies retention
-	s.applySplits(p)                // hands messages over to partitions that the queue has gained (split.go)
-	p.releaseSourceWaiters(s.Level) // releases messages that waited for an import that has ended (source_wait.go)
+	s.recordBaseline(p)      // saves the counters for monitoring (stats_changes.go)
+	s.advance(p)             // ends delays and visibility timeouts, and applies retention
+	s.applySplits(p)         // hands messages over to partitions that the queue has gained (split.go)
+	p.releaseSourceWaiters() // releases messages that waited for an import that has ended (source_wait.go)
 
 	// With stable order, a message keeps its position in the queue when its visibility timeout ends. Older releases lacked
 	// this rule, and their commands must keep their old effect.
@@ -59,7 +59,7 @@ func (s *State) prepare(p *partition, c *Command) {
 
 // advance brings a partition to the time and the level (protocol version) of its slot.
 func (s *State) advance(p *partition) {
-	p.level = s.Level
+	s.copyLevelTo(p)
 	p.advance(s.nowMs)
 }
 

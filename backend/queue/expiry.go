@@ -3,7 +3,6 @@ package queue
 import (
 	"cmp"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -73,7 +72,7 @@ func (p *partition) undelivered(m *message) bool {
 	if m.isMoving() {
 		return false
 	}
-	return m.receives == 0 || (p.level >= feature.AllExpiries && p.settings.BelongsToTopic)
+	return m.receives == 0 || (!p.old.fewerExpiriesCounted && p.settings.BelongsToTopic)
 }
 
 // expiryStats counts the messages that expired before any consumer had received them. Messages that a message log
@@ -85,13 +84,12 @@ type expiryStats struct {
 }
 
 // countsExpiries reports whether the partition keeps expiryStats. An ordinary partition always does. A partition that
-// reads a message log (log.go) keeps them only from the level (protocol version) feature.AllExpiries on, and the log's
-// owner only once it has delivered a message.
+// reads a message log (log.go) keeps them too, but the log's owner only once it has delivered a message.
 func (p *partition) countsExpiries() bool {
 	if p.log == nil {
 		return true
 	}
-	return p.level >= feature.AllExpiries && !p.isUnusedLogOwner()
+	return !p.old.fewerExpiriesCounted && !p.isUnusedLogOwner()
 }
 
 // countExpired counts messages that expired undelivered. Those of a deleted queue do not count.
@@ -102,8 +100,7 @@ func (p *partition) countExpired(messages int) {
 	}
 }
 
-// resetExpiryStats clears the counts of all partitions when the slot reaches feature.ExpiryCounts. Below that level the
-// counts are not in snapshots, so they may differ between replicas.
+// resetExpiryStats clears the counts of all partitions; see oldRules.expiriesNotInSnapshots.
 func (s *State) resetExpiryStats() {
 	for _, p := range s.partitions {
 		p.expiryStats = expiryStats{}
@@ -117,7 +114,7 @@ func (s *State) resetExpiryStats() {
 
 // write adds the counts to a snapshot, unless they are zero.
 func (e *expiryStats) write(out *chunkWriter) {
-	if *e != (expiryStats{}) && out.level >= feature.ExpiryCounts {
+	if *e != (expiryStats{}) && !out.old.expiriesNotInSnapshots {
 		out.encode(recordExpiryStats, 2, func(w *msgpack.Writer) {
 			w.Uint64(e.expiredUnread)
 			w.Int64(e.lastExpiryMs)

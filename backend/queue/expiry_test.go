@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // Messages that expire unread leave a trace: in the counts at once, and in snapshots.
@@ -36,22 +34,8 @@ func TestUnreadMessagesAreCountedWhenTheyExpire(t *testing.T) {
 		require.EqualValues(t, 3, stats(nowMs+60_000).Missed, "before a command has removed them")
 		nowMs += 70_000
 		apply(Command{Kind: KindExpire})
-		require.Zero(t, stats(nowMs).RetentionMs, "hosts of an earlier level do not know it")
-		for level, missed := range []uint64{feature.ExpiryCounts - 1: 0, feature.ExpiryCounts: 3} {
-			if level < feature.ExpiryCounts-1 {
-				continue
-			}
-			m.Level = level
-			captured, err := m.Snapshot()
-			require.NoError(t, err)
-			var stored bytes.Buffer
-			_, err = captured.WriteTo(&stored)
-			require.NoError(t, err)
-			restored := NewState()
-			require.NoError(t, restored.Restore(&stored))
-			got, _ := restored.Stats(id, nowMs)
-			require.Equal(t, missed, got.Missed)
-		}
+		restored, _ := restore(t, snapshotOf(t, m)).Stats(id, nowMs)
+		require.EqualValues(t, 3, restored.Missed)
 		got := stats(nowMs)
 		require.Equal(t, []int64{3, 60_000, nowMs}, []int64{int64(got.Missed), got.RetentionMs, got.ExpiredMs})
 		apply(Command{Kind: KindPurge})
@@ -71,12 +55,13 @@ func TestReplicasAgreeOnUnreadMessagesWhenTheLevelRises(t *testing.T) {
 	}
 	restored := func(from []byte, level int) *State {
 		m := NewState()
+		m.SetLevel(FirstLevel) // as in a replica
 		require.NoError(t, m.Restore(bytes.NewReader(from)))
 		m.SetLevel(level)
 		return m
 	}
 	running, id := NewState(), PartitionID{Queue: 7}
-	running.SetLevel(feature.ExpiryCounts - 1)
+	running.SetLevel(7)
 	apply := func(m *State, nowMs int64, c Command) {
 		c.Partition, c.SettingsVersion = id, 1
 		require.Equal(t, OK, m.ApplyCommand(nowMs, &c).Code)
@@ -85,20 +70,20 @@ func TestReplicasAgreeOnUnreadMessagesWhenTheLevelRises(t *testing.T) {
 		Partitions: 1, RetentionMs: 60_000}})
 	apply(running, 1000, Command{Kind: KindSend, Sends: []Send{{}, {}}})
 	apply(running, 70_000, Command{Kind: KindExpire})
-	restarted := restored(stored(running), feature.ExpiryCounts-1)
+	restarted := restored(stored(running), 7)
 	for _, m := range []*State{running, restarted} {
-		m.SetLevel(feature.ExpiryCounts)
+		m.SetLevel(8)
 	}
 	require.Equal(t, stored(running), stored(restarted))
 	apply(running, 70_000, Command{Kind: KindSend, Sends: []Send{{}}})
 	apply(running, 140_000, Command{Kind: KindExpire})
-	again, _ := restored(stored(running), feature.ExpiryCounts).Stats(id, 140_000)
+	again, _ := restored(stored(running), 8).Stats(id, 140_000)
 	require.EqualValues(t, 1, again.Missed, "a restart at this level forgets nothing")
 }
 
 // A consumer group has loaded more messages than its consumer has received, and then rests.
 func TestMessagesThatExpireInAConsumerGroupAreCounted(t *testing.T) {
-	for level, want := range map[int]uint64{feature.AllExpiries - 1: 0, feature.AllExpiries: 3} {
+	for level, want := range map[int]uint64{9: 0, 10: 3, anyLevel: 3} {
 		m, log, group := NewState(), PartitionID{Queue: 7}, PartitionID{Queue: 8}
 		m.SetLevel(level)
 		apply := func(id PartitionID, nowMs int64, c Command) {
@@ -131,7 +116,6 @@ func TestMessagesThatExpireInAConsumerGroupAreCounted(t *testing.T) {
 func TestAConsumerGroupShowsTheRetentionThatApplies(t *testing.T) {
 	for _, logMs := range []int64{30_000, 1_000_000} {
 		m, log, group := NewState(), PartitionID{Queue: 7}, PartitionID{Queue: 8}
-		m.SetLevel(feature.AllExpiries)
 		apply := func(id PartitionID, nowMs int64, c Command) (retentionMs int64) {
 			c.Partition, c.SettingsVersion = id, 1
 			c.Settings = &Settings{Version: 1, Account: "1", Name: "q", Partitions: 1, RetentionMs: 60_000,

@@ -1,82 +1,45 @@
 package queue
 
-import (
-	"slices"
-
-	"chasqui/node/level/feature"
-)
+import "math"
 
 // A slot's level is its protocol version. During a rolling upgrade, replicas run different releases but must reach the
 // same state. So each new rule of the state machine has a constant in package feature, and applies only from that level
-// on. The level rises at the same Raft index on all replicas.
+// on. The level rises at the same Raft index on all replicas. Once the level is released, the rule moves to replay.go.
 
-// SetLevel sets State.Level. The caller calls it between two Raft entries, and after Restore.
-//
-// Below feature.ExpiryCounts, the counts of expired messages are not in snapshots, and may differ between replicas. So
-// all replicas reset them when they reach that level.
+const (
+	// FirstLevel is the level at which a Raft log begins. Whoever applies a log from its first entry must set it.
+	FirstLevel = 1
+	// anyLevel is the level of a state on which SetLevel has not been called. All of today's rules apply at it.
+	anyLevel = math.MaxInt
+)
+
+// Level returns the level that SetLevel has set. Before that, it is higher than the level of any feature.
+func (s *State) Level() int { return s.level }
+
+// SetLevel sets the slot's level. The caller calls it between two Raft entries, at the same index on every replica, and
+// again after Restore.
 func (s *State) SetLevel(level int) {
-	if s.Level < feature.ExpiryCounts && level >= feature.ExpiryCounts {
+	old := oldRulesAt(level)
+	if s.old.expiriesNotInSnapshots && !old.expiriesNotInSnapshots {
 		s.resetExpiryStats()
 	}
-	s.Level = level
+	s.level = level
+	s.old = old
 	for _, p := range s.partitions {
-		p.level = level // for reads before the partition's next command
+		s.copyLevelTo(p) // for reads before the partition's next command
 	}
 }
 
-// level returns the lowest level at which a slot accepts the command. That is the level of its kind, unless the payload
-// uses a field that was added later.
-func (c *Command) level() int {
-	switch c.Kind {
-	case KindConfigure:
-		if c.Settings.HasSource {
-			return feature.Sources
-		}
-	case KindSend:
-		for i := range c.Sends {
-			if c.Sends[i].DelayMs > DelayMsMax || c.Sends[i].Schedule != "" {
-				return feature.LongDelays
-			}
-		}
-	case KindReceive:
-		if c.Receive.NoRedrive {
-			return feature.ExplicitFailures
-		}
-		if c.Receive.Max == 0 {
-			return feature.RepeatOnlyReceive
-		}
-	case KindVisibility:
-		if slices.ContainsFunc(c.Changes, func(v VisibilityChange) bool { return v.Failed }) {
-			return feature.ExplicitFailures
-		}
-	case KindTransfer:
-		if slices.ContainsFunc(c.Transfer.Messages, func(m Moved) bool { return m.DelayMs != 0 || m.Schedule != "" }) {
-			return feature.LongDelays
-		}
-		if _, ok := c.Transfer.Origin.ToLog(); ok {
-			return feature.LogRestore
-		}
-	case KindMoveTask:
-		if c.MoveTask.ReturnPolicy != nil {
-			return feature.DeadLetterOrigins
-		}
-	case KindSpill:
-		if c.Spill.ShortDelays || c.Spill.Tenant != "" {
-			return feature.EvictedBodies
-		}
-		if c.Spill.DueMs > 0 {
-			return feature.LongDelays
-		}
-	case KindReload:
-		if c.Reload.hasOnlyHeaders() {
-			return feature.EvictedBodies
-		}
-	case KindPauseMoves:
-		if c.PauseMoves.All {
-			return feature.PauseAllMoves
-		}
-	case KindFetch:
-		return c.Fetch.level()
+// copyLevelTo gives a partition the level of the slot, and the rules of that level.
+func (s *State) copyLevelTo(p *partition) {
+	p.level = s.level
+	p.old = s.old
+}
+
+// supports reports whether the slot's level allows a valid command.
+func (s *State) supports(c *Command) bool {
+	if s.old.fewerCommands && s.level < introducedAt(c) {
+		return false
 	}
-	return kinds[c.Kind].level
+	return s.level >= kinds[c.Kind].level
 }

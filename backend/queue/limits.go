@@ -57,8 +57,7 @@ const (
 const (
 	// BatchMax bounds the entries of a batch, and the messages that one receive may ask for (SQS: 10).
 	BatchMax = 10
-	// TransferMax bounds the messages that one command moves to another queue. While the slot's protocol version is below
-	// feature.LargeTransfers, senders must not exceed BatchMax.
+	// TransferMax bounds the messages that one command moves to another queue.
 	TransferMax = 100
 	// BodyBytesMax bounds a message body: the 1 MiB of SQS, and the overhead of encryption.
 	BodyBytesMax = 1<<20 + 64<<10

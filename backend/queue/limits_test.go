@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // The interface is what package replication requires of a state machine, except for the result type of Snapshot.
@@ -84,13 +82,12 @@ func TestInFlightLimitOfAStandardQueue(t *testing.T) {
 func TestRetryDelaysHoldUpNoFreshMessages(t *testing.T) {
 	l, id := newLimitTest(t, false), PartitionID{Queue: 1}
 	l.fill(InFlightMax, 20)
-	l.machine.SetLevel(feature.UnlimitedRetries)
 	require.True(t, l.machine.AtInFlightLimit(id, 2))
 	l.machine.partitions[id].settings.Flow = Flow{RetryMs: 60_000, RetryMaxMs: 60_000}
 	require.False(t, l.machine.AtInFlightLimit(id, 2))
 	require.True(t, l.machine.Receivable(id, 2))
 	require.Len(t, l.receive(2).Messages, BatchMax)
-	l.machine.Level = feature.UnlimitedRetries - 1
+	l.machine.SetLevel(10) // a replay
 	require.Equal(t, OverLimit, l.receive(2).Code)
 }
 

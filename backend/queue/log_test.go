@@ -7,8 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // logTest is a log with some groups, and what each reader must get next.
@@ -33,7 +31,7 @@ func TestReadersGetEverything(t *testing.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
 			nowMs: 1_000_000,
 			next:  map[uint64]int{1: 0}}
-		l.state.Level, l.state.SegmentsOnDisk = feature.Migration, rapid.Bool().Draw(t, "disk")
+		l.state.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, stepsMax).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
@@ -51,7 +49,6 @@ func TestReadersGetEverything(t *testing.T) {
 
 func TestOnlySubscriptionsLoadTheLogOfATopic(t *testing.T) {
 	m, topic, subscription := NewState(), PartitionID{Queue: 1}, PartitionID{Queue: 2}
-	m.Level = feature.Migration
 	for _, id := range []PartitionID{topic, subscription} {
 		m.configure(id, Settings{Version: 1, Name: "~t", BelongsToTopic: true, RetentionMs: RetentionMsMax,
 			Log: LogSettings{Queue: 1, RetentionMs: RetentionMsMax}})
@@ -126,14 +123,13 @@ func (l *logTest) step() {
 		l.apply(id, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 5}})
 	case "migrate":
 		to := NewState()
-		to.Level, to.SegmentsOnDisk = feature.Migration, l.state.SegmentsOnDisk
+		to.SegmentsOnDisk = l.state.SegmentsOnDisk
 		migrateAll(l, l.state, to, PartitionID{Queue: 1}, l.nowMs, l.disk)
 		l.state = to
 	case "restore":
 		restored := NewState()
 		restored.SegmentsOnDisk = l.state.SegmentsOnDisk
 		require.NoError(l, restored.Restore(bytes.NewReader(snapshotOf(l, l.state))))
-		restored.Level = feature.Migration
 		require.Equal(l, l.state.Digest(), restored.Digest())
 		require.Equal(l, snapshotOf(l, l.state), snapshotOf(l, restored))
 		l.state = restored
@@ -159,6 +155,7 @@ func (l *logTest) peek(id uint64) {
 			return
 		}
 		for i := range found {
+			readEvicted(l, l.state, l.disk, &found[i])
 			require.Equal(l, fmt.Sprint(next), string(bytes.Fields(found[i].Body)[0]), "reader %d", id)
 			after, next = found[i].Seq, next+1
 		}
@@ -184,6 +181,7 @@ func (l *logTest) receive(id uint64) {
 	got := l.apply(id, Command{Kind: KindReceive, Receive: &Receive{Max: 10, VisibilityMs: 30_000}}).Messages
 	require.Len(l, got, min(10, l.sent-l.next[id]))
 	for i := range got {
+		readEvicted(l, l.state, l.disk, &got[i])
 		require.Equal(l, fmt.Sprint(l.next[id]), string(bytes.Fields(got[i].Body)[0]), "reader %d", id)
 		if i == 0 {
 			require.Equal(l, got[0].LogSeq, peeked[0].LogSeq)
@@ -200,7 +198,6 @@ func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		rapid.Check(t, func(t *rapid.T) {
 			l := logTest{T: t, state: NewState(), fifo: fifo, disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
-			l.state.Level = feature.Migration
 			l.configure(1, LogEnd)
 			l.configure(2, 0)
 			failing, messages := rapid.IntRange(1, 12).Draw(t, "failing"), 2*loadAhead
@@ -235,7 +232,6 @@ func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 // A new group has not missed what the log removed before.
 func TestANewReaderHasMissedNothing(t *testing.T) {
 	state := NewState()
-	state.Level = feature.Migration
 	settings := Settings{Version: 1, Name: "q", RetentionMs: 1000, Log: LogSettings{Queue: 1, StartMs: LogEnd,
 		RetentionMs: 1000}}
 	send := func(nowMs int64) {
@@ -258,7 +254,6 @@ func TestANewReaderHasMissedNothing(t *testing.T) {
 // delay.
 func TestAMessageOfALogKeepsItsDelay(t *testing.T) {
 	state, nowMs, version := NewState(), int64(1000), uint64(0)
-	state.Level = feature.LogMessageDelay
 	apply := func(id uint64, c Command) *Result {
 		t.Helper()
 		c.Partition, c.SettingsVersion = PartitionID{Queue: id}, version

@@ -31,10 +31,9 @@ type Import struct {
 	Part, Parts uint32
 	Sum         uint64
 	Data        []byte
-	// Memory is set only in a command without data. It is how many bytes of memory the unit will need, or 0 if unknown. It
-	// needs feature.Shortages.
+	// Memory is set only in a command without data. It is how many bytes of memory the unit will need, or 0 if unknown.
 	Memory int64
-	// Disk is how many bytes of segments have yet to come in phase 1. It needs feature.DiskShares.
+	// Disk is how many bytes of segments have yet to come in phase 1.
 	Disk int64
 }
 
@@ -144,7 +143,6 @@ func (s *State) assembleMigrant(unit PartitionID, migrating *migrant, sum uint64
 		return errIncomplete
 	}
 	scratch := NewState()
-	scratch.Level = s.Level
 	scratch.SegmentsOnDisk = s.SegmentsOnDisk
 	if err := scratch.Restore(bytes.NewReader(snapshot)); err != nil {
 		return err
@@ -216,7 +214,7 @@ func (s *State) UnitSnapshot(unit PartitionID, migration uint64) *Snapshot {
 	if migrating == nil || migrating.migration != migration || !migrating.state.isLeaving() {
 		return nil
 	}
-	snapshot := &Snapshot{nowMs: migrating.sinceMs, segmentsOnDisk: s.SegmentsOnDisk, level: s.Level}
+	snapshot := &Snapshot{nowMs: migrating.sinceMs, segmentsOnDisk: s.SegmentsOnDisk, old: s.old}
 	snapshot.addUnit(migrating)
 	return snapshot
 }

@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // walk is a random walk through migrations of one partition between three slots. The states are real. The catalog, the
@@ -70,7 +68,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 		version: 1, settings: 1}
 	for i := range w.slots {
 		w.slots[i] = NewState()
-		w.slots[i].Level, w.slots[i].SegmentsOnDisk = feature.Migration, true
+		w.slots[i].SegmentsOnDisk = true
 	}
 	for i := range w.clients {
 		w.clients[i].session = uint64(i+1) << 32
@@ -290,7 +288,6 @@ func (w *walk) step() {
 		restored := NewState()
 		restored.SegmentsOnDisk = true
 		require.NoError(w, restored.Restore(bytes.NewReader(snapshotOf(w, w.slots[slot]))))
-		restored.Level = w.slots[slot].Level
 		require.Equal(w, w.slots[slot].Digest(), restored.Digest())
 		w.slots[slot] = restored
 	default:
@@ -427,10 +424,9 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 func TestMigrationsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stays, slots, at := NewState(), [2]*State{NewState(), NewState()}, map[PartitionID]int{}
-		stays.Level = feature.Migration
 		stored := rapid.Bool().Draw(t, "disk")
 		for _, s := range slots {
-			s.Level, s.SegmentsOnDisk = feature.Migration, stored
+			s.SegmentsOnDisk = stored
 		}
 		disk, nowMs := map[SegmentID][]byte{}, int64(1_000_000)
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
@@ -467,7 +463,6 @@ func TestMigrationsChangeNoResult(t *testing.T) {
 func TestShardsCountVersionsByThemselves(t *testing.T) {
 	busy, quiet := PartitionID{Queue: 1<<ShardBits | 1}, PartitionID{Queue: 2<<ShardBits | 1}
 	m := NewState()
-	m.Level = feature.Migration
 	m.versionFloors.raise(busy, 1000) // a partition has left
 	snapshot, err := m.Snapshot()
 	require.NoError(t, err)

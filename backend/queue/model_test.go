@@ -11,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // model is a naive partition: one list, which every operation searches from front to back.
@@ -425,7 +423,6 @@ type pastCommand struct {
 
 func newModelRun(t *rapid.T, kind model) *modelRun {
 	r := &modelRun{T: t, kept: NewState(), restored: NewState(), nowMs: 1000}
-	r.kept.Level, r.restored.Level = feature.LongDelays, feature.LongDelays
 	r.model = kind
 	r.model.since = map[string]int64{}
 	r.configure()

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // A message that would be received more often than its queue allows moves to the dead-letter queue. A move task moves
@@ -34,7 +32,7 @@ import (
 // the same time. The new leader does not know that step 2 has succeeded, so it cancels the move. If the target is later
 // restored, it has the message too. That is better than losing the message.
 
-// A receiver can also decide itself which messages have failed (feature.ExplicitFailures). It receives with
+// A receiver can also decide itself which messages have failed. It receives with
 // Receive.NoRedrive, and sets VisibilityChange.Failed. A frontend does so when it pushes or forwards messages to
 // another system. Otherwise a crash of the frontend or an outage of that system would dead-letter a valid message, and
 // later messages would overtake it.
@@ -193,7 +191,7 @@ type FinishMoves struct {
 // executeFinishMoves handles KindFinishMoves.
 func (s *State) executeFinishMoves(p *partition, c *Command) *Result {
 	p.finishMoves(c.FinishMoves)
-	if s.Level >= feature.LargeTransfers && p.lastMove >= TransferMax {
+	if p.lastMove >= TransferMax && !s.old.noMoveBlocks {
 		p.lastMove |= MoveBlocksBit // the partition has moved many messages, and all later numbers have the bit
 	}
 	if !c.Legacy { // in older releases, only a move task's next step ended the task
@@ -247,12 +245,8 @@ func (s *State) HasPendingMoves(id PartitionID) bool {
 // partition it returns at most as many as fit into one transfer. They share memory with the state.
 func (s *State) PendingMoves() []PendingMove {
 	var list []PendingMove
-	limit := BatchMax
-	if s.Level >= feature.LargeTransfers {
-		limit = TransferMax
-	}
 	for _, id := range slices.SortedFunc(maps.Keys(s.partitionsWithMoves), PartitionID.Compare) {
-		list = append(list, s.partitions[id].pendingMoves(limit)...)
+		list = append(list, s.partitions[id].pendingMoves(TransferMax)...)
 	}
 	return list
 }

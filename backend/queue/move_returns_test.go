@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 func TestDeadLettersReturnOnlyToTheirOrigins(t *testing.T) {
@@ -30,7 +28,6 @@ func TestDeadLettersReturnOnlyToTheirOrigins(t *testing.T) {
 		for _, fifo := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, fifo), func(t *testing.T) {
 				r, number := newRedriveRun(t, fifo, 0), uint64(0)
-				r.source.Level = feature.DeadLetterOrigins
 				arrive := func(body, sourceARN, sender string) {
 					number++
 					r.arrive(Moved{Number: number, SourceARN: sourceARN, Send: Send{Body: []byte(body), Group: "g", SenderID: sender}})
@@ -60,7 +57,6 @@ func TestDeadLettersReturnOnlyToTheirOrigins(t *testing.T) {
 					_, err = taken.WriteTo(&snapshot)
 					require.NoError(t, err)
 					require.NoError(t, r.source.Restore(&snapshot))
-					r.source.Level = feature.DeadLetterOrigins
 				}
 				require.Equal(t, row.moved, moved)
 				require.Empty(t, r.source.Tasks())

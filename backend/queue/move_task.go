@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // A message move task (SQS: StartMessageMoveTask) empties a dead-letter queue at a given rate. It moves all messages to
@@ -40,8 +38,7 @@ type MoveTask struct {
 	Target Target
 	// RateMilli limits the rate of a new task, in thousandths of a message per second. 0 is no limit.
 	RateMilli uint32
-	// ReturnPolicy, if not nil, makes a new task treat each message according to the queue that it came from. It needs
-	// feature.DeadLetterOrigins.
+	// ReturnPolicy, if not nil, makes a new task treat each message according to the queue that it came from.
 	ReturnPolicy *ReturnPolicy
 }
 
@@ -184,7 +181,7 @@ func (p *partition) stepTask() (started []StartedMove) {
 		}
 		for _, m := range next {
 			target, ok := m.targetFor(t)
-			if !ok { // only at older levels, which have no filter that skips the message
+			if !ok { // only with oldRules.taskFailsWithoutOrigin
 				p.endTask(TaskFailed, failureNoSource)
 				return started
 			}
@@ -230,10 +227,9 @@ func (p *partition) endTaskIfDone() {
 	}
 }
 
-// taskFilter returns a filter that skips the messages that task t cannot move. Below feature.MoveTaskSkips it returns
-// nil, which accepts all messages. A task then fails at the first message that it cannot move.
+// taskFilter returns a filter that skips the messages that task t cannot move. A nil filter accepts all messages.
 func (p *partition) taskFilter(t *TaskState) *ReceiveFilter {
-	if p.level < feature.MoveTaskSkips {
+	if p.old.taskFailsWithoutOrigin {
 		return nil
 	}
 	return &ReceiveFilter{task: t}

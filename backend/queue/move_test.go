@@ -6,8 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // redriveRun has a source and a target partition in two states, and moves messages from one to the other.
@@ -300,9 +298,9 @@ func TestTransferLimits(t *testing.T) {
 	}
 	c.Transfer.Messages = c.Transfer.Messages[:1]
 	p.lastMoveByOrigin[PartitionID{Queue: 200}] = arrival{number: 1, atMs: r.nowMs - 1}
-	r.target.Level = feature.OriginEviction - 1
+	r.target.SetLevel(4) // a replay
 	require.Equal(t, Overloaded, r.target.ApplyCommand(r.nowMs, &c).Code)
-	r.target.Level = feature.OriginEviction
+	r.target.SetLevel(anyLevel)
 	require.Equal(t, OK, r.target.ApplyCommand(r.nowMs, &c).Code)
 	require.Len(t, p.lastMoveByOrigin, OriginsMax)
 	require.NotContains(t, p.lastMoveByOrigin, PartitionID{Queue: 200}, "it has been silent longest")
@@ -499,7 +497,7 @@ func TestTaskEnds(t *testing.T) {
 	require.Equal(t, Stats{Visible: 2}, r.stats(r.source, sourceID))
 
 	r.send("sent to the dead-letter queue itself")
-	r.source.Level = feature.MoveTaskSkips - 1
+	r.source.SetLevel(5) // a replay
 	require.Equal(t, OK, r.task(MoveTask{Operation: TaskStart, ID: TaskID{3}}))
 	require.Equal(t, OK, r.task(MoveTask{Operation: TaskStep}))
 	require.Equal(t, "3: status 3, 0 of 3 "+failureNoSource, r.tasks()[0])
@@ -518,7 +516,6 @@ func TestTaskEnds(t *testing.T) {
 func TestATaskPassesOverMessagesWithoutASource(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		r := newRedriveRun(t, fifo, 0)
-		r.source.Level = feature.MoveTaskSkips
 		var stay, move []string
 		for i := range 3*OutgoingMax + 1 {
 			r.sent++
@@ -568,7 +565,6 @@ func storedIn(p *partition) (bodies []string) {
 // A consumer holds a dead letter of a group. The task leaves those behind it, as a receive does.
 func TestATaskDoesNotOvertakeAMessageInFlight(t *testing.T) {
 	r := taskRun(t, true, 3)
-	r.source.Level = feature.MoveTaskSkips
 	require.Len(t, r.receive(r.source, 1, 1000), 1)
 	require.Equal(t, OK, r.task(MoveTask{Operation: TaskStart, ID: TaskID{1}}))
 	require.Equal(t, OK, r.task(MoveTask{Operation: TaskStep}))
@@ -580,7 +576,6 @@ func TestATaskPassesOverPassedMaxMessages(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		for direct, moved := range map[int]int{SkippedMax - 1: 1, SkippedMax: 0} {
 			r := newRedriveRun(t, fifo, 0)
-			r.source.Level = feature.MoveTaskSkips
 			for range direct {
 				r.send("g")
 			}
@@ -599,7 +594,6 @@ func TestATaskPassesOverPassedMaxMessages(t *testing.T) {
 // The messages that stay must not keep the others of a long queue on the disk.
 func TestSegmentsReloadForATaskThatPassesOverMessages(t *testing.T) {
 	r := newRedriveRun(t, false, 0)
-	r.source.Level = feature.MoveTaskSkips
 	const direct = 100
 	for range direct {
 		r.send("")

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // This file is the receiving side of a move (move.go): it stores messages that come from another partition, such as
@@ -91,8 +89,8 @@ type arrival struct {
 func (p *partition) executeTransfer(c *Command) *Result {
 	t := c.Transfer
 	// p.lastMoveByOrigin is the table of origins, with at most OriginsMax entries. If it is full, a new origin replaces
-	// the one that has been idle longest. At older levels (protocol versions), the transfer is rejected below instead.
-	if p.level >= feature.OriginEviction {
+	// the one that has been idle longest.
+	if !p.old.originsNeverEvicted {
 		p.forgetOldestOrigin(t.Origin)
 	}
 	_, toLog := t.Origin.ToLog()
@@ -110,7 +108,7 @@ func (p *partition) executeTransfer(c *Command) *Result {
 		}
 	}
 
-	keepDelays := p.level >= feature.RestoredDelays && t.Origin.FromBackup()
+	keepDelays := t.Origin.FromBackup() && !p.old.restoreDropsDelays
 	for i := range t.Messages {
 		m := &t.Messages[i]
 		if m.Number <= last.number {

@@ -90,9 +90,10 @@ type partition struct {
 	memory       *bufferTracker
 	// lastSender is the sender ID of the latest send. Consecutive messages of one sender share this string.
 	lastSender string
-	// level is a copy of State.Level, the slot's protocol version. State.advance updates it before each command, and
-	// State.SetLevel for reads. It is 0 in a new or restored partition until one of them runs.
+	// level and old are copies of the State's fields. State.advance updates them before each command, and State.SetLevel
+	// for reads.
 	level int
+	old   oldRules
 
 	// The remaining fields belong to features beyond the classic queue.
 

@@ -19,7 +19,7 @@ func (s *State) Receivable(id PartitionID, nowMs int64) bool {
 	}
 	later := p.lookAhead(max(nowMs, s.nowMs))
 	switch {
-	case later.inFlight >= p.inFlightMax(s.Level) || p.deliveryAllowance(later.nowMs) == 0:
+	case later.inFlight >= p.inFlightMax() || p.deliveryAllowance(later.nowMs) == 0:
 		return false // too many messages are in flight, or the queue is paused or at its rate limit
 	case p.canRefill(): // the receive would copy messages from a message log
 		return true
@@ -36,7 +36,7 @@ func (s *State) AtInFlightLimit(id PartitionID, nowMs int64) bool {
 	if p == nil {
 		return false
 	}
-	limit := p.inFlightMax(s.Level)
+	limit := p.inFlightMax()
 	// p.inFlight is the count as of the last command, and can only have fallen since. So the more costly lookAhead is
 	// needed only if that count is at the limit.
 	return p.inFlight() >= limit && p.lookAhead(max(nowMs, s.nowMs)).inFlight >= limit

@@ -80,6 +80,7 @@ func (p *partition) skipNumbers(numbers uint64) {
 // numbers in it. So the new partition skips s.skippedNumbers, the total of all KindSkip commands so far.
 func (s *State) createPartition(id PartitionID, settings Settings, nowMs int64) *partition {
 	p := newPartition(id, settings, nowMs, &s.memory)
+	s.copyLevelTo(p)
 	p.gap = s.gap
 	if _, ok := settings.splitParent(id.Partition); ok && s.hasLostEntries() {
 		// The partition comes from a split. Each split gives the new partition its own range of sequence numbers, so start in

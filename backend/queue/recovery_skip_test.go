@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // A copy that lacks the last entries goes on. It must use no number that these entries have given out.
@@ -34,11 +32,9 @@ func TestNumbersOfLostEntriesAreNotUsedAgain(t *testing.T) {
 	copyOf := func(m *State) *State {
 		copied := NewState()
 		require.NoError(t, copied.Restore(bytes.NewReader(snapshotOf(t, m))))
-		copied.SetLevel(feature.SkippedNumbers)
 		return copied
 	}
 	lost := NewState()
-	lost.SetLevel(feature.SkippedNumbers)
 	use(lost, old)
 	kept := copyOf(lost)
 	apply(kept, PartitionID{}, Command{Kind: KindSkip})
@@ -55,7 +51,6 @@ func TestNoPartitionServesAfterLostEntriesUntilItIsConfirmed(t *testing.T) {
 	stays, left, frozen, unknown := PartitionID{Queue: 1}, PartitionID{Queue: 2}, PartitionID{Queue: 3},
 		PartitionID{Queue: 4}
 	m := NewState()
-	m.SetLevel(feature.SkippedNumbers)
 	code := func(id PartitionID, c Command) Code {
 		c.Partition, c.SettingsVersion = id, 1
 		return m.Apply(1, [][]byte{c.Encode()})[0].(*Result).Code
@@ -76,7 +71,6 @@ func TestNoPartitionServesAfterLostEntriesUntilItIsConfirmed(t *testing.T) {
 	require.Equal(t, OK, code(PartitionID{}, Command{Kind: KindSkip}))
 	digest := m.Digest()
 	require.NoError(t, m.Restore(bytes.NewReader(snapshotOf(t, m))))
-	m.SetLevel(feature.SkippedNumbers)
 	require.Equal(t, digest, m.Digest())
 
 	require.Equal(t, Misrouted, step(frozen, Migrate{Step: Unfreeze, Migration: 5}), "its release may be lost")
@@ -118,7 +112,6 @@ func (s afterSkip) step(partition uint16, step Migrate) Code {
 // skipWithout returns a slot that has lost the entries in which one of the two partitions came back to it.
 func skipWithout(t *testing.T, lost uint16) afterSkip {
 	s := afterSkip{t, NewState()}
-	s.SetLevel(feature.SkippedNumbers)
 	require.Equal(t, OK, s.configure(0))
 	require.Equal(t, OK, s.step(lost, Migrate{Step: Freeze, Migration: 2}))
 	require.Equal(t, OK, s.step(lost, Migrate{Step: Discard, Migration: 2, State: Frozen, AsOf: 3}))

@@ -139,7 +139,7 @@ type Message struct {
 	// SentMs and FirstReceiveMs are replicated times, in milliseconds since 1970.
 	SentMs, FirstReceiveMs int64
 	// ReceivedMs is the replicated time of the receive, and so is the same for all messages of a result. It is set only on
-	// the queue of an SNS subscription, from feature.ReceiveTime on. Otherwise it is 0.
+	// the queue of an SNS subscription. Otherwise it is 0.
 	ReceivedMs int64
 	// EarlierReceives is how often the message was received in other queues before it moved here. SourceARN names the
 	// queue that it came from.

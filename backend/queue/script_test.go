@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the results in testdata/*.txt and the golden bytes")
@@ -65,7 +63,6 @@ func newScript(t *testing.T) *script {
 	s := &script{
 		t: t, kept: NewState(), restored: NewState(), partition: PartitionID{Queue: 1}, version: 1,
 	}
-	s.kept.Level, s.restored.Level = feature.LongDelays, feature.LongDelays
 	return s
 }
 
@@ -161,10 +158,6 @@ func (s *script) line(fields []string) []string {
 		return []string{"never"}
 	case "expire":
 		return s.apply(Command{Kind: KindExpire})
-	case "level":
-		s.kept.SetLevel(int(s.number(plain[0])))
-		s.restored.SetLevel(s.kept.Level)
-		return nil
 	case "open-gap":
 		return s.apply(Command{Kind: KindOpenGap, Gap: &Gap{LengthMs: duration("length", 0)}})
 	case "shorten-gap":
@@ -332,7 +325,6 @@ func (s *script) apply(c Command) []string {
 	checkIndexes(s.t, s.kept)
 	snapshot := snapshotOf(s.t, s.restored)
 	require.NoError(s.t, s.restored.Restore(bytes.NewReader(snapshot)))
-	s.restored.SetLevel(s.kept.Level)
 	require.Equal(s.t, snapshotOf(s.t, s.kept), snapshotOf(s.t, s.restored))
 	return describe(result)
 }
@@ -442,7 +434,6 @@ func snapshotOf(t require.TestingT, m *State) []byte {
 func restore(t require.TestingT, snapshot []byte) *State {
 	m := NewState()
 	require.NoError(t, m.Restore(bytes.NewReader(snapshot)))
-	m.Level = feature.LongDelays
 	return m
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"chasqui/backend/queue/sorted"
-	"chasqui/node/level/feature"
 )
 
 // session is what a slot remembers of one client process, in order to execute each of its commands at most once.
@@ -213,7 +212,7 @@ func (s *State) replayResult(cached *cachedResult) *Result {
 		stillHeld := m.receives == handle.Receive && m.visibleAtMs >= minDeadlineMs
 		if stillHeld {
 			result.Messages = append(result.Messages, m.toDelivered())
-		} else if p.settings.FIFO && s.Level >= feature.OrderedRepeat { // older levels return the later messages
+		} else if p.settings.FIFO {
 			lockedGroups = append(lockedGroups, m.content.group)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // The first consumer asks again, because the answer was lost. Its messages have timed out, and another consumer has the
@@ -30,8 +28,6 @@ func TestARepeatedReceiveKeepsTheOrderOfAGroup(t *testing.T) {
 	require.Equal(t, taken, receive(500, 1, BatchMax))
 	other := receive(2000, 2, 1)
 	require.Equal(t, []Handle{{Seq: taken[0].Seq, Receive: 2}}, other)
-	require.Equal(t, taken[1:], receive(2001, 1, BatchMax), "as hosts of earlier levels answer")
-	l.machine.Level = feature.OrderedRepeat
 	require.Empty(t, receive(2001, 1, BatchMax))
 	require.Equal(t, OK, l.apply(2002, Command{Kind: KindDelete, Deletes: other}).Code)
 	require.Equal(t, taken[1:], receive(2003, 1, BatchMax), "nothing is before them any more")

@@ -126,7 +126,7 @@ type Snapshot struct {
 	usage          []usageChunk
 	requestCounts  map[RequestCount]uint64
 	segmentsOnDisk bool // State.SegmentsOnDisk
-	level          int  // State.Level
+	old            oldRules
 	migrants       []capturedMigrant
 	versionFloors  versionFloors
 	movePause      movePause
@@ -153,7 +153,7 @@ func (s *State) Snapshot() (*Snapshot, error) {
 	snapshot := &Snapshot{
 		nowMs:          s.nowMs,
 		segmentsOnDisk: s.SegmentsOnDisk,
-		level:          s.Level,
+		old:            s.old,
 		usage:          slices.Clone(s.usage),
 		requestCounts:  maps.Clone(s.requestCounts),
 		sessions:       make([]capturedSession, 0, len(s.sessions)),
@@ -214,7 +214,7 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 	slices.SortFunc(s.partitions, func(a, b partitionState) int { return a.id.Compare(b.id) })
 
 	out := newChunkWriter(to)
-	out.level = s.level
+	out.old = s.old
 	out.encode(recordTime, 1, func(w *msgpack.Writer) { w.Int64(s.nowMs) })
 	for _, chunk := range s.usage {
 		out.encode(recordUsage, 2, func(w *msgpack.Writer) {

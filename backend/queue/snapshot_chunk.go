@@ -51,8 +51,8 @@ type chunkWriter struct {
 	// encoder encodes records into the memory of stream.
 	encoder      *msgpack.Writer
 	recordCount  uint64
-	level        int    // State.Level, on which some records depend
-	streamCRC    uint32 // CRC of the record stream as far as it has been written
+	old          oldRules // some records depend on them
+	streamCRC    uint32   // CRC of the record stream as far as it has been written
 	bytesWritten int64
 	err          error // the first error
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -27,13 +26,15 @@ const recordBytesMax = BodyBytesMax + AttributesBytesMax + SystemAttributesBytes
 
 // Restore replaces the whole state by that of a snapshot. It drops the old state first, so that both need not fit into
 // memory. After an error the state is empty. The error wraps ErrBadSnapshot if the bytes are damaged or not a snapshot.
-// The caller must call SetLevel afterwards.
+// A snapshot does not have the level, so a restored state follows today's rules until the caller calls SetLevel.
 func (s *State) Restore(from io.Reader) error {
 	s.reset()
 	if err := s.restore(from); err != nil {
 		s.reset()
 		return err
 	}
+	s.old = oldRules{} // otherwise SetLevel could take the level for a raised one, and reset restored counts
+	s.SetLevel(anyLevel)
 	return nil
 }
 
@@ -275,9 +276,6 @@ func (rs *restorer) readExpiryStats(r *msgpack.Reader) {
 		return
 	}
 	rs.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
-	// Only a slot at the level feature.ExpiryCounts or higher writes this record, so the state can get that level now.
-	// Otherwise the caller's SetLevel would seem to introduce the feature, and would reset the restored counts.
-	rs.state.Level = feature.ExpiryCounts
 }
 
 func (rs *restorer) readSession(r *msgpack.Reader) {

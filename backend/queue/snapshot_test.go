@@ -17,13 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
 // furnished returns a state with every kind of record of version 1.
 func furnished() *State {
 	m := NewState()
+	m.SetLevel(FirstLevel) // at which the golden files were written
 	seq := uint64(0)
 	apply := func(id PartitionID, c Command) {
 		seq++
@@ -406,7 +406,6 @@ func TestASnapshotDoesNotChangeWhileItIsWritten(t *testing.T) {
 func TestReplicasStayEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kept, restored := NewState(), NewState()
-		kept.Level, restored.Level = feature.Sources, feature.Sources
 		nowMs, seq := int64(0), uint64(10)
 		for range rapid.IntRange(1, 120).Draw(t, "steps") {
 			nowMs += rapid.SampledFrom([]int64{0, 1, 1000, 30_000, -500, SessionIdleMs / 2, TombstoneMs / 3}).Draw(t, "pass ms")
@@ -426,7 +425,6 @@ func TestReplicasStayEqual(t *testing.T) {
 			require.Equal(t, result.Encode(), other.Encode())
 			if rapid.IntRange(0, 9).Draw(t, "restore") == 0 {
 				restored = restore(t, snapshotOf(t, restored))
-				restored.Level = kept.Level
 			}
 		}
 		require.Equal(t, snapshotOf(t, kept), snapshotOf(t, restored))

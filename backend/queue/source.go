@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -77,7 +76,7 @@ type Fetched struct {
 	// SourceARN is set if the source is a dead-letter queue. It names the queue in this system to which a move task can
 	// return the message.
 	SourceARN string
-	// CopyID identifies the message at the source. It may equal the MessageID. It is zero below feature.SourceCopies.
+	// CopyID identifies the message at the source. It may equal the MessageID. It is zero in old Raft entries.
 	CopyID [16]byte
 }
 
@@ -114,15 +113,6 @@ func (m *Fetched) Fields(f *msgpack.Fields) {
 	if optional > 0 {
 		f.Fixed(m.CopyID[:])
 	}
-}
-
-// level returns the lowest level (protocol version) at which a slot understands all fields that are set.
-func (f *Fetch) level() int {
-	hasOptionalFields := len(f.DeletedWithCopyID) > 0 || len(f.RestoredIDs) > 0 || f.DelayMs != 0
-	if hasOptionalFields || slices.ContainsFunc(f.Messages, func(m Fetched) bool { return m.hasCopyID() }) {
-		return feature.SourceCopies
-	}
-	return feature.Sources
 }
 
 func (f *Fetch) check() error {

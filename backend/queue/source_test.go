@@ -1,14 +1,11 @@
 package queue
 
 import (
-	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // fetching is a queue with a source, at a time.
@@ -17,7 +14,6 @@ type fetching struct {
 	state    *State
 	nowMs    int64
 	settings Settings
-	level    int // feature.Sources if it is 0
 	// keepsState leaves out the snapshot after each command.
 	keepsState bool
 }
@@ -48,7 +44,6 @@ func (f *fetching) sendSettings() {
 
 func (f *fetching) apply(c *Command) *Result {
 	c.Partition, c.SettingsVersion = PartitionID{Queue: 1}, f.settings.Version
-	f.state.Level = cmp.Or(f.level, feature.Sources)
 	result := f.state.Apply(f.nowMs, [][]byte{c.Encode()})[0].(*Result)
 	require.Equal(f.t, OK, result.Code)
 	if !f.keepsState {
@@ -153,7 +148,6 @@ func TestFetchedMessagesAreRememberedWithinALimit(t *testing.T) {
 
 func TestACopyIsRememberedUntilItIsGone(t *testing.T) {
 	f := newFetching(t, &Settings{HasSource: true})
-	f.level = feature.SourceCopies
 	stores := func(copied byte) bool {
 		m := Fetched{Send: Send{MessageID: [16]byte{1}, Body: []byte("m")}, CopyID: [16]byte{copied}}
 		return !f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Messages: []Fetched{m}}}).Sent[0].Duplicate
@@ -181,9 +175,9 @@ func TestFieldsForMovesNeedTheirLevel(t *testing.T) {
 			Kind: KindVisibility, Changes: []VisibilityChange{{Handle: Handle{1, 1}, Failed: true}}},
 	} {
 		require.Equal(t, want, hex.EncodeToString(c.Encode()))
-		for level, code := range map[int]Code{feature.Sources: BadCommand, feature.SourceCopies: NeedSettings} {
+		for level, code := range map[int]Code{8: BadCommand, 9: NeedSettings} {
 			state := NewState()
-			state.Level = level
+			state.SetLevel(level)
 			require.Equal(t, code, state.Apply(0, [][]byte{c.Encode()})[0].(*Result).Code, "%+v", c)
 		}
 	}

@@ -1,10 +1,6 @@
 package queue
 
-import (
-	"slices"
-
-	"chasqui/node/level/feature"
-)
+import "slices"
 
 // A FIFO queue can have a source: a FIFO queue in another system, whose messages it imports (source.go). Producers may
 // already send here while their earlier messages are still at the source. To keep the order, each message that is sent
@@ -121,9 +117,8 @@ func (p *partition) hasWaitersToRelease() bool {
 	return len(p.sourceWaiters.groups) > 0 && !p.settings.HasSource
 }
 
-// releaseSourceWaiters releases the next batch of waiting messages if the source has been removed. level is the slot's
-// protocol version.
-func (p *partition) releaseSourceWaiters(level int) {
+// releaseSourceWaiters releases the next batch of waiting messages if the source has been removed.
+func (p *partition) releaseSourceWaiters() {
 	if !p.hasWaitersToRelease() {
 		return
 	}
@@ -134,9 +129,9 @@ func (p *partition) releaseSourceWaiters(level int) {
 		return len(next) < releaseMax
 	})
 
-	var delayMs int64
-	if level >= feature.SourceCopies { // at older levels, the queue's delay does not apply
-		delayMs = p.settings.DelayMs
+	delayMs := p.settings.DelayMs
+	if p.old.waitersSkipQueueDelay {
+		delayMs = 0
 	}
 	for _, m := range next {
 		p.releaseWaiter(m, delayMs)

@@ -72,9 +72,20 @@ func TestMessagesWaitForOlderOnesOfTheSource(t *testing.T) {
 	m.nowMs = 1000
 	m.configure(5000) // the source has ended, and new messages are delayed
 	m.send("a6")
-	require.ElementsMatch(t, []string{"a5", "b1"}, m.consume())
+	require.Empty(t, m.consume(), "the messages that have waited are delayed too")
 	m.nowMs += 5000
-	require.Equal(t, []string{"a6"}, m.consume())
+	released := m.consume()
+	require.ElementsMatch(t, []string{"a5", "a6", "b1"}, released)
+	require.Less(t, slices.Index(released, "a5"), slices.Index(released, "a6"))
+}
+
+func TestAReplayReleasesWaitingMessagesWithoutTheDelay(t *testing.T) {
+	m := newMoving(t)
+	m.keepsState = true
+	m.state.SetLevel(8)
+	m.send("a1")
+	m.configure(5000)
+	require.Equal(t, []string{"a1"}, m.consume())
 }
 
 func TestAMessageSentToBothIsStoredOnce(t *testing.T) {

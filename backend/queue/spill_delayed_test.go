@@ -5,15 +5,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // farState returns a state that stores segments. It has spilled so many messages, each due an hour after the one before
 // it.
 func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]byte) {
 	state, disk = NewState(), map[SegmentID][]byte{}
-	state.Level, state.SegmentsOnDisk = feature.LongDelays, true
+	state.SegmentsOnDisk = true
 	settings := Settings{Name: "q", Version: 1, RetentionMs: hourMs, Flow: Flow{MaxDelayMs: LongDelayMsMax}}
 	commands := []Command{{Kind: KindConfigure, Settings: &settings}}
 	for n := range messages {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -126,10 +125,10 @@ func (x *evictionIndex) countBody(m *message, delta int) {
 // residentBytes returns the size of the bodies that resident messages have in memory.
 func (p *partition) residentBytes() int64 { return p.bytes - p.evictedBytes }
 
-// mayEvict reports whether the leader may evict bodies of the partition, at the given level (protocol version). A
-// pending split needs them in memory; see splitWaitsForBodies.
-func (p *partition) mayEvict(level int) bool {
-	return level >= feature.EvictedBodies && p.settings.Delivery != AtMostOnce && !p.splitPending()
+// mayEvict reports whether the leader may evict bodies of the partition. A pending split needs them in memory; see
+// splitWaitsForBodies.
+func (p *partition) mayEvict() bool {
+	return p.settings.Delivery != AtMostOnce && !p.splitPending()
 }
 
 // bodySegment returns the body segment with the given number, or false if there is none.
@@ -228,7 +227,7 @@ func (s *State) executeEvict(p *partition, c *Command) *Result {
 			p.closedSegments = append(p.closedSegments, p.log.close())
 		}
 		p.log.recent = nil
-	case !c.Evict.Log && p.mayEvict(s.Level):
+	case !c.Evict.Log && p.mayEvict():
 		return &Result{EvictedSeqs: p.evict(p.nextToEvict(c.Evict.MaxMessages))}
 	}
 	return &Result{}

@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // readEvicted gives a message its body. disk has the segments that the state does not hold.
@@ -36,7 +34,7 @@ func inlineAll(t require.TestingT, state *State, disk map[SegmentID][]byte, id P
 	return commands
 }
 
-// relieve draws a command of feature.EvictedBodies for the spilling state of a pair.
+// relieve draws an eviction or a similar command for the spilling state of a pair.
 func (p *spilledPair) relieve(id PartitionID) {
 	own, most := p.spilling.partitions[id], rapid.IntRange(1, 6).Draw(p.T, "most")
 	switch what := rapid.SampledFrom([]string{"evict", "evict", "inline", "short", "a", "d"}).Draw(p.T, "relief"); {
@@ -74,7 +72,6 @@ func (p *spilledPair) requireSameBackup(id PartitionID) {
 // evictedTest has ten messages, whose bodies are in segment 1.
 func evictedTest(t *testing.T, fifo bool) (*limitTest, Segment) {
 	l := newLimitTest(t, fifo)
-	l.machine.Level = feature.EvictedBodies
 	for i := range byte(10) {
 		send := Send{MessageID: [16]byte{i}, Body: bytes.Repeat([]byte{i}, 1000)}
 		if fifo {
@@ -145,7 +142,6 @@ func TestASplitWaitsForEvictedBodies(t *testing.T) {
 // Messages whose delay has ended join a backlog at its end, and consumers do not get them first for long.
 func TestDueMessagesDoNotOvertakeABacklog(t *testing.T) {
 	l, id := newLimitTest(t, false), PartitionID{Queue: 1}
-	l.machine.Level = feature.EvictedBodies
 	for _, nowMs := range []int64{10, 20, 30} {
 		l.apply(nowMs, Command{Kind: KindSend, Sends: slices.Repeat([]Send{{DelayMs: 1}}, 10)})
 		if l.apply(nowMs+1, Command{Kind: KindExpire}); nowMs < 30 {
@@ -162,7 +158,6 @@ func TestDueMessagesDoNotOvertakeABacklog(t *testing.T) {
 // spilledLarge returns a queue whose 100 messages of 64 KiB are spilled, two in each segment.
 func spilledLarge(t *testing.T) *limitTest {
 	l := newLimitTest(t, false)
-	l.machine.Level = feature.EvictedBodies
 	for i := range 100 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{MessageID: [16]byte{byte(i)}, Body: make([]byte, 64<<10)}}})
 		if i == 1 {
@@ -193,7 +188,6 @@ func TestAHeaderAllocatesNothingForItsBody(t *testing.T) {
 
 func TestSegmentsOfSmallMessagesAreReloadedTogether(t *testing.T) {
 	l, id := newLimitTest(t, false), PartitionID{Queue: 1}
-	l.machine.Level = feature.EvictedBodies
 	for i := range 200 {
 		l.apply(1, Command{Kind: KindSend, Sends: make([]Send, 10)})
 		if i == 9 {

@@ -9,14 +9,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // spilledInThrees returns a partition with nine messages in three segments, and those segments in order.
-func spilledInThrees(t *testing.T, level int) (l *limitTest, runs []Segment) {
+func spilledInThrees(t *testing.T) (l *limitTest, runs []Segment) {
 	l = newLimitTest(t, false)
-	l.machine.Level = level
 	for i := range 9 {
 		l.apply(1+int64(i), Command{Kind: KindSend, Sends: []Send{{Body: []byte(fmt.Sprint("message ", i))}}})
 	}
@@ -27,7 +24,7 @@ func spilledInThrees(t *testing.T, level int) (l *limitTest, runs []Segment) {
 }
 
 func TestASegmentIsGivenUp(t *testing.T) {
-	l, runs := spilledInThrees(t, feature.GiveUpSegments)
+	l, runs := spilledInThrees(t)
 	giveUp := func(run, sum uint64) *Result {
 		return l.apply(10, Command{Kind: KindGiveUp, GiveUp: &GiveUp{Segment: run, Sum: sum}})
 	}
@@ -40,7 +37,6 @@ func TestASegmentIsGivenUp(t *testing.T) {
 
 	restored := NewState()
 	require.NoError(t, restored.Restore(bytes.NewReader(snapshotOf(t, l.machine))))
-	restored.Level = feature.GiveUpSegments
 	require.Equal(t, l.machine.Digest(), restored.Digest())
 
 	for _, run := range []Segment{runs[0], runs[2]} {
@@ -54,15 +50,8 @@ func TestASegmentIsGivenUp(t *testing.T) {
 	require.Nil(t, l.machine.partitions[PartitionID{Queue: 1}].spilledMain)
 }
 
-// Earlier programs do not know the command. None may be in the log before all hosts know it.
-func TestNoSegmentIsGivenUpBelowTheLevel(t *testing.T) {
-	l, runs := spilledInThrees(t, feature.GiveUpSegments-1)
-	giveUp := Command{Kind: KindGiveUp, GiveUp: &GiveUp{Segment: runs[0].ID.Number, Sum: runs[0].Sum}}
-	require.Equal(t, &Result{Code: BadCommand}, l.apply(10, giveUp))
-}
-
 func TestMessagesOfADamagedSegmentAreRead(t *testing.T) {
-	l, runs := spilledInThrees(t, feature.GiveUpSegments)
+	l, runs := spilledInThrees(t)
 	run := runs[0]
 	salvage, ok := l.machine.Salvage(run.ID.Partition)
 	require.True(t, ok)
@@ -101,7 +90,6 @@ func TestMessagesOfADamagedSegmentAreRead(t *testing.T) {
 func TestDamagedMessagesHavePossibleTimes(t *testing.T) {
 	const nowMs = 1_800_000_000_000
 	l := newLimitTest(t, false)
-	l.machine.Level = feature.GiveUpSegments
 	l.apply(nowMs, Command{Kind: KindSend, Sends: []Send{{Body: []byte("a")}}})
 	l.apply(nowMs, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 1}})
 	run := slices.Collect(l.machine.Segments().All())[0]

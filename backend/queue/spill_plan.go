@@ -3,8 +3,6 @@ package queue
 import (
 	"cmp"
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // This file plans the commands with which a slot's leader frees memory. It changes no replicated state. There are two
@@ -80,7 +78,7 @@ func (s *State) PlanSpills(keep func(PartitionID) (Keep, bool)) []Command {
 			continue
 		}
 		if limits, ok := keep(id); ok {
-			plans = append(plans, memoryPlan{p: p, limits: limits, level: s.Level, memory: memory})
+			plans = append(plans, memoryPlan{p: p, limits: limits, memory: memory})
 		}
 	}
 	slices.SortFunc(plans, func(a, b memoryPlan) int {
@@ -96,10 +94,8 @@ func (s *State) PlanSpills(keep func(PartitionID) (Keep, bool)) []Command {
 		plan := &plans[i]
 		plan.spillMainBacklog()
 		plan.spillDelayed()
-		if s.Level >= feature.EvictedBodies {
-			plan.spillTenants()
-			plan.evict()
-		}
+		plan.spillTenants()
+		plan.evict()
 		commands = append(commands, plan.commands...)
 		written += plan.written
 	}
@@ -128,7 +124,6 @@ func (p *partition) logBytes() int64 {
 type memoryPlan struct {
 	limits   Keep
 	p        *partition
-	level    int   // the slot's protocol version
 	memory   int64 // the partition's memory before the round
 	commands []Command
 	// written estimates how many bytes the commands write to disk.
@@ -201,7 +196,7 @@ func (plan *memoryPlan) spillMainBacklog() {
 	// If nothing may be kept, every new message exceeds the limit. To avoid tiny segments, the spill then waits until
 	// there are enough messages.
 	if waiting > keep && (!plan.limits.keepsNothing() || plan.worthASpill(waiting)) {
-		plan.add(c, waiting-keep, p.nextToSpill(plan.limits.SegmentMessages, plan.level))
+		plan.add(c, waiting-keep, p.nextToSpill(plan.limits.SegmentMessages))
 	}
 
 	// A spill also closes the active segment, which frees that segment's memory. If no spill is planned yet and memory is
@@ -241,7 +236,7 @@ func (plan *memoryPlan) waitingToKeep(waiting int) int {
 		return waiting // new messages are appended to the segments, so the partition's memory does not grow
 	// Even if nothing may be kept, consumers need messages. Reloads stay up to two segments ahead of them, and a spill
 	// must not undo that.
-	case draining && p.mayEvict(plan.level):
+	case draining && p.mayEvict():
 		return 2 * plan.limits.SegmentMessages // only headers, because their bodies can be evicted
 	case draining && moreOnDisk:
 		// The bodies stay in memory, so the two segments are limited in bytes too.
@@ -270,9 +265,6 @@ func (plan *memoryPlan) spillDelayed() {
 	longDelays := Spill{DueMs: plan.limits.LongFromMs}
 	allDelays := Spill{DueMs: plan.limits.ShortFromMs, ShortDelays: true}
 	for _, c := range [...]Spill{longDelays, allDelays} {
-		if c.ShortDelays && plan.level < feature.EvictedBodies {
-			return
-		}
 		spillable := 0
 		p.descendDelayed(&c, func(message) bool {
 			spillable++
@@ -378,7 +370,7 @@ func (plan *memoryPlan) evict() {
 	}
 
 	bodiesInMemory := p.messages.Len() - p.evictedCount
-	if bodiesInMemory == 0 || !p.mayEvict(plan.level) {
+	if bodiesInMemory == 0 || !p.mayEvict() {
 		return
 	}
 	keep := plan.limits.Bodies

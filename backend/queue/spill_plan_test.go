@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // Sends arrive between the plan of a round and its commands. The rounds must still reach the older messages and end,
@@ -50,7 +48,6 @@ func TestSpillingEndsWhileSendsOvertakeIt(t *testing.T) {
 func requireSpillingEnds(t *testing.T, keep Keep, old, fresh func(n int) Send, overtaking int) {
 	const backlog, roundsMax = 450, 10
 	l, id := &limitTest{T: t, machine: NewState()}, PartitionID{Queue: 1}
-	l.machine.Level = feature.EvictedBodies
 	settings := configure(id, false)
 	settings.Settings.Flow.MaxDelayMs = LongDelayMsMax
 	require.Equal(t, OK, l.machine.ApplyCommand(1, settings).Code)

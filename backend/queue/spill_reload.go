@@ -72,7 +72,7 @@ func (s *State) NeedsReload(id PartitionID, segmentsAhead int, maySearch bool) b
 		// Each reserve segment should be enough for one receive of BatchMax messages. A segment of large messages may hold
 		// fewer than that.
 		return true
-	case segmentsAhead > 0 && waiting < headersAhead && p.mayEvict(s.Level):
+	case segmentsAhead > 0 && waiting < headersAhead && p.mayEvict():
 		return true // the bodies stay on disk, so more messages cost little memory
 	default:
 		return (maySearch && p.lacksUsableMessages()) || p.isAboutToBeOvertaken()
@@ -224,7 +224,7 @@ type PendingReload struct {
 }
 
 func (s *State) pendingReload(p *partition, seg *segment) PendingReload {
-	return PendingReload{Partition: p.id, Segment: seg.export(p.id), headersOnly: p.mayEvict(s.Level)}
+	return PendingReload{Partition: p.id, Segment: seg.export(p.id), headersOnly: p.mayEvict()}
 }
 
 // Memory estimates how many bytes of memory the reloaded messages take.
@@ -242,7 +242,7 @@ func (s *State) NextReload(id PartitionID) (PendingReload, bool) {
 	p := s.partition(id)
 	if first, ok := s.FirstSegment(id); ok {
 		// The bodies of an active segment are not on disk, so it is always reloaded with them.
-		leaveBodies := first.ID.Number != activeSegment && p.mayEvict(s.Level)
+		leaveBodies := first.ID.Number != activeSegment && p.mayEvict()
 		return PendingReload{Partition: id, Segment: first, headersOnly: leaveBodies}, true
 	}
 	if p == nil || p.lag() == 0 {
@@ -264,7 +264,7 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	}
 	// If the bodies may not stay on disk (mayEvict), early reloads would fill the memory with them. Only a split justifies
 	// that.
-	if !p.mayEvict(s.Level) && !p.splitPending() {
+	if !p.mayEvict() && !p.splitPending() {
 		return nil
 	}
 

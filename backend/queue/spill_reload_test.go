@@ -5,12 +5,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
-// Messages of a tenant, and those that consumers have given back, stay in memory. Those on the disk must not wait for
-// them.
+// The main backlog on the disk must not wait for resident messages of a tenant, or for those that were given back.
 func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for name, fill := range map[string]func(l *limitTest){
@@ -30,7 +27,6 @@ func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLimitTest(t, false)
-			l.machine.Level = feature.Migration
 			fill(l)
 			for range 50 {
 				l.apply(2000, Command{Kind: KindSend, Sends: []Send{{}}})
@@ -38,36 +34,41 @@ func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 			for range 5 {
 				l.apply(2000, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
 			}
-			keep := Keep{SegmentMessages: 1, FreedBytesMin: 1}
-			require.Empty(t, l.machine.PlanSpills(func(PartitionID) (Keep, bool) { return keep, true }),
-				"the others stay")
-			require.True(t, l.machine.NeedsReload(id, 1, false))
+			require.True(t, l.machine.NeedsReload(id, 0, false))
 			first, ok := l.machine.FirstSegment(id)
 			require.True(t, ok)
 			l.apply(2000, first.ReloadCommand(first.Records))
-			require.False(t, l.machine.NeedsReload(id, 1, false))
+			require.False(t, l.machine.NeedsReload(id, 0, false))
 		})
 	}
 }
 
-// Spilled messages must not be reloaded at once for the consumers of the partition, however large the messages are.
+// What is reloaded at once for the consumers must not be spilled again, however large the messages are.
 func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for _, size := range []int{100, 100 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			l := newLimitTest(t, false)
-			l.machine.Level = feature.Migration
 			for range 40 {
 				l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, size)}}})
 			}
-			commands := l.machine.PlanSpills(func(PartitionID) (Keep, bool) {
-				return Keep{Messages: 20, Bytes: 2 << 20, SegmentMessages: 1}, true
-			})
+			limits := Keep{Messages: 20, Bytes: 2 << 20, SegmentMessages: 1}
+			keep := func(PartitionID) (Keep, bool) { return limits, true }
+			commands := l.machine.PlanSpills(keep)
 			require.NotEmpty(t, commands)
 			for _, c := range commands {
 				l.apply(1, c)
 			}
-			require.False(t, l.machine.NeedsReload(id, 2, true))
+			resident := l.machine.partitions[id].residentBytes()
+			for l.machine.NeedsReload(id, 2, true) {
+				next, _ := l.machine.NextReload(id)
+				require.Equal(t, OK, l.apply(1, next.Command(next.Segment.Records)).Code)
+			}
+			require.Equal(t, resident, l.machine.partitions[id].residentBytes(), "only headers are reloaded")
+			limits.HasConsumers = true
+			for _, c := range l.machine.PlanSpills(keep) {
+				require.NotEqual(t, KindSpill, c.Kind)
+			}
 		})
 	}
 }
@@ -76,9 +77,9 @@ func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 func TestConsumersSearchForOtherGroups(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	l := newLimitTest(t, true)
-	l.machine.Level = feature.Migration
-	for i := range 60 {
-		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Group: fmt.Sprint(i / 30), DedupID: fmt.Sprint(i)}}})
+	const inFirstGroup = headersAhead + 2*BatchMax // so many that no headers are reloaded in advance
+	for i := range inFirstGroup + 30 {
+		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Group: fmt.Sprint(i / inFirstGroup), DedupID: fmt.Sprint(i)}}})
 	}
 	for range 3 {
 		l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
@@ -92,7 +93,7 @@ func TestConsumersSearchForOtherGroups(t *testing.T) {
 // A segment that consumers get to before it is stored needs no place on the disk.
 func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level, l.machine.SegmentsOnDisk = feature.Migration, true
+	l.machine.SegmentsOnDisk = true
 	for range 20 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}}})
 	}
@@ -113,7 +114,6 @@ func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 
 func TestSchedulesTakeNoRoomFromTheBacklog(t *testing.T) {
 	state, id := NewState(), PartitionID{Queue: 1}
-	state.Level = feature.EvictedBodies
 	for _, c := range []Command{
 		{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: 1000_000}},
 		{Kind: KindSend, Sends: []Send{{Body: make([]byte, 40_000), Schedule: "nightly\nUTC 0 3 * * *", DelayMs: 60_000}}},

@@ -3,7 +3,6 @@ package queue
 import (
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -12,9 +11,6 @@ import (
 // a message when it is read.
 //
 // Retention is remembered as a horizon: all messages whose retention began at or before that time have expired.
-
-// tracksPastSettings reports whether the slot's level (protocol version) has the rules of this file.
-func (p *partition) tracksPastSettings() bool { return p.level >= feature.SpilledSettings }
 
 // pastSettingsMax bounds the changes of each kind that a segment list remembers. The earliest change is forgotten
 // first. That loses no message: at worst an expired message returns, or a message keeps a delay that its queue has
@@ -67,7 +63,7 @@ func (l *segmentList) horizonOf(number uint64) int64 {
 // than the horizon although it has not expired. In that case the old horizon is restricted to the existing segments,
 // and new segments get the horizon of the current retention.
 func (p *partition) lowerHorizon(l *segmentList, startMs int64) {
-	if !p.tracksPastSettings() || l == nil {
+	if p.old.noPastSettings || l == nil {
 		return
 	}
 	currentHorizonMs := p.horizonAt(p.clockMs)
@@ -87,7 +83,7 @@ func (p *partition) lowerHorizon(l *segmentList, startMs int64) {
 
 // rememberDelay records a FIFO queue's new delay for its spilled messages.
 func (p *partition) rememberDelay() {
-	if l := p.spilledMain; l != nil && p.tracksPastSettings() {
+	if l := p.spilledMain; l != nil && !p.old.noPastSettings {
 		change := delayChange{lastSeq: p.lastSeq, atMs: p.clockMs, delayMs: p.settings.DelayMs}
 		l.pastSettings.delays = remember(l.pastSettings.delays, change)
 	}

@@ -6,9 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level"
-	"chasqui/node/level/feature"
 )
 
 // A queue gets new settings, messages and dead letters of any age while its backlog stays spilled. Consumers, operators
@@ -16,7 +13,7 @@ import (
 func TestSettingsApplyAlikeInMemoryAndOnTheDisk(t *testing.T) {
 	for id, name := range []string{"standard", "FIFO"} {
 		t.Run(name, rapid.MakeCheck(func(t *rapid.T) {
-			p := newSpilledPair(t, level.Newest)
+			p := newSpilledPair(t, anyLevel)
 			p.keepsBacklog = rapid.IntRange(0, 3).Draw(t, "reloads") < 3
 			own := Command{Partition: PartitionID{Queue: uint64(id + 1)}}
 			settings := drawSettings(t, &own, 1)
@@ -79,7 +76,7 @@ func drawSend(t *rapid.T, s *Settings, number int) Send {
 
 // The retention was raised before the upgrade, or after it.
 func TestOldDeadLettersJoinABacklogAfterTheRetentionWasRaised(t *testing.T) {
-	const before, after = feature.SpilledSettings - 1, feature.SpilledSettings
+	const before, after = 10, 11 // levels; see oldRules.noPastSettings
 	for _, test := range []struct{ raised, arrived, want int }{
 		{before, before, 1}, {before, after, 2}, {after, after, 2},
 	} {

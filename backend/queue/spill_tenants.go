@@ -67,7 +67,7 @@ func (p *partition) nextOfTenant(c *Spill) []message {
 	// horizon would expire by being spilled. Newer levels prevent that by lowering the horizon, in spillTenant. Older
 	// levels stop the search at such a message.
 	var listWithFixedHorizon *segmentList
-	if !p.tracksPastSettings() {
+	if p.old.noPastSettings {
 		listWithFixedHorizon = p.spilledTenants
 	}
 

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -31,7 +30,7 @@ type spilledPair struct {
 // Both states must give the same results, and be equal in the end.
 func TestSpillsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		levels := []int{feature.SpilledSettings, feature.EvictedBodies, feature.LongDelays}
+		levels := []int{anyLevel, anyLevel, 10, 7} // a replay has other rules for spills
 		p := newSpilledPair(t, rapid.SampledFrom(levels).Draw(t, "level"))
 		for id := range uint64(4) {
 			c := Command{Partition: PartitionID{Queue: id + 1}, Kind: KindConfigure}
@@ -48,7 +47,8 @@ func TestSpillsChangeNoResult(t *testing.T) {
 
 func newSpilledPair(t *rapid.T, level int) *spilledPair {
 	p := &spilledPair{T: t, plain: NewState(), spilling: NewState(), disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
-	p.plain.Level, p.spilling.Level = level, level
+	p.plain.SetLevel(level)
+	p.spilling.SetLevel(level)
 	p.spilling.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
 	return p
 }
@@ -109,7 +109,7 @@ func (p *spilledPair) apply(c Command) *Result {
 	}
 	require.Equal(p, result.Encode(), other.Encode())
 	for range rapid.IntRange(0, 3).Draw(p.T, "folds") {
-		if p.spilling.Level >= feature.EvictedBodies {
+		if !p.spilling.old.fewerCommands {
 			p.relieve(c.Partition)
 		}
 		first, ok := p.spilling.FirstSegment(c.Partition)
@@ -133,7 +133,7 @@ func (p *spilledPair) apply(c Command) *Result {
 		restored := NewState()
 		restored.SegmentsOnDisk = p.spilling.SegmentsOnDisk
 		require.NoError(p, restored.Restore(bytes.NewReader(snapshotOf(p, p.spilling))))
-		restored.Level = p.plain.Level
+		restored.SetLevel(p.plain.level)
 		require.Equal(p, snapshotOf(p, p.spilling), snapshotOf(p, restored))
 		p.spilling = restored
 	}
@@ -202,7 +202,8 @@ func (p *spilledPair) reload(first *Segment) {
 		records = p.disk[first.ID]
 	}
 	own := p.spilling.partitions[first.ID.Partition]
-	pending := PendingReload{Segment: *first, headersOnly: own != nil && own.mayEvict(p.spilling.Level)}
+	headersOnly := own != nil && own.mayEvict() && !own.old.fewerCommands
+	pending := PendingReload{Segment: *first, headersOnly: headersOnly}
 	command := pending.Command(records)
 	p.spill(&command)
 }
@@ -237,7 +238,6 @@ func (p *spilledPair) reloadAll() {
 // A state that spills gets some commands late, or twice, or with other bytes.
 func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level = feature.Migration
 	for i := range 9 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte(fmt.Sprint(i))}}})
 	}
@@ -273,7 +273,6 @@ func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
 // spilled, message 2 would be delivered before it.
 func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 	l := newLimitTest(t, true)
-	l.machine.Level = feature.Migration
 	p := l.machine.partitions[PartitionID{Queue: 1}]
 	for i, group := range []string{"g", "g", "other", "g"} {
 		p.lastSeq++
@@ -287,7 +286,6 @@ func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 // New messages go behind the records that a snapshot shares with the segment list.
 func TestASnapshotKeepsTheSegmentThatGrows(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level = feature.Migration
 	send := Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}, {Body: []byte("n")}}}
 	l.apply(1, send)
 	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 100}})
@@ -309,7 +307,6 @@ func TestASnapshotKeepsTheSegmentThatGrows(t *testing.T) {
 // A backlog of small messages takes a fraction of the memory when it is spilled, and segments stay within their size.
 func TestSegmentsAreBounded(t *testing.T) {
 	l := newLimitTest(t, true)
-	l.machine.Level = feature.Migration
 	for i := range 4000 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, 300), Group: fmt.Sprint(i % 9),
 			DedupID: fmt.Sprint(i)}}})

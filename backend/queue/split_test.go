@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // growing is a queue that gets more partitions, and what its clients know.
@@ -148,7 +146,6 @@ func (g *growing) messages() (n int) {
 func TestSplitsChangeNothingForClients(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := growing{T: t, state: NewState(), nowMs: 1_000_000, waits: map[string][]string{}, ids: map[string]uint64{}}
-		g.state.Level = feature.Migration
 		g.settings = Settings{Version: 1, Name: "q", Partitions: uint16(rapid.IntRange(1, 2).Draw(t, "partitions")),
 			RetentionMs: RetentionMsMax,
 			FIFO:        rapid.Bool().Draw(t, "fifo"), DedupPerGroup: true, Delivery: ExactlyOnce}
@@ -176,7 +173,6 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 			case "restore":
 				restored := NewState()
 				require.NoError(t, restored.Restore(bytes.NewReader(snapshotOf(t, g.state))))
-				restored.Level = feature.Migration
 				require.Equal(t, g.state.Digest(), restored.Digest())
 				g.state = restored
 			}

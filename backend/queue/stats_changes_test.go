@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
@@ -77,7 +75,6 @@ func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
 func TestChangesMigrateWithTheirPartition(t *testing.T) {
 	const nowMs = int64(1_000_000)
 	id, from, to := PartitionID{Queue: 7}, NewState(), NewState()
-	from.Level, to.Level = feature.Migration, feature.Migration
 	send := func(m *State) {
 		t.Helper()
 		result := m.ApplyCommand(

@@ -1,19 +1,16 @@
 package queue
 
-import (
-	"chasqui/node/level/feature"
-	"chasqui/node/msgpack"
-)
+import "chasqui/node/msgpack"
 
 // This file encodes the statistics of partitions (stats_list.go) for responses between hosts, in msgpack.
 
-// An encoded PartitionStats has partitionStatsValues values. Later releases have added three optional sections, in this
-// order. Each can be present only if those before it are.
+// An encoded PartitionStats has partitionStatsValues values. Three optional sections follow them, in this order.
+// Each can be present only if those before it are.
 const (
 	partitionStatsValues = 16
 	expiryValues         = 3 // missed, retention ms, expired ms
 	ageValues            = 1 // retained from ms
-	balanceValues        = 2 // outcomes and caps, which came with feature.Balances
+	balanceValues        = 2 // outcomes and caps
 )
 
 // EncodeTo writes the statistics as an array:
@@ -21,15 +18,12 @@ const (
 //	queue, partition, account, name, partitions, fifo, visible, in flight, delayed, oldest sent ms, bytes,
 //	groups in flight, last ms, task ms, task runs, counters, and then the optional sections
 //
-// An optional section is left out if it is empty, or if the reader runs a release that does not know it.
+// An optional section is left out if it is empty.
 func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
 	// Decide from the last section to the first, because a section that is written forces all earlier ones to be written.
-	slotHasExpiry := s.RetentionMs > 0 // it is 0 if the slot's protocol version is too old for expiry and age
-	hasBalance := s.Outcomes != Outcomes{} || s.Caps != Caps{}
-	hasAge := slotHasExpiry && s.RetainedFromMs != 0
-	withBalance := hasBalance && w.ReaderKnows(feature.Balances)
-	withAge := withBalance || (hasAge && w.ReaderKnows(feature.DeadLetterAges))
-	withExpiry := withAge || (slotHasExpiry && w.ReaderKnows(feature.ExpiryCounts))
+	withBalance := s.Outcomes != Outcomes{} || s.Caps != Caps{}
+	withAge := withBalance || s.RetainedFromMs != 0
+	withExpiry := withAge || s.RetentionMs > 0
 	values := partitionStatsValues
 	if withExpiry {
 		values += expiryValues

@@ -38,7 +38,7 @@ func (s *State) AppendHoldings(all []Holding) []Holding {
 		}
 		totals.add(totals.Segments, segmentCost, 0) // the fixed cost of each segment, with no further bytes
 
-		window := p.windowMemory(s.Level)
+		window := p.windowMemory()
 		lockedMessages := 0
 		if window > 0 {
 			lockedMessages, _ = s.LockedWindow(p.id)
@@ -68,10 +68,10 @@ func (s *State) ResidentMemory(id PartitionID) int64 {
 
 // WindowMemory returns the memory of a FIFO partition's window: the resident headers, among which receives search for
 // an unlocked message group. It is 0 for a standard queue, and if the partition cannot keep bodies on disk.
-func (s *State) WindowMemory(id PartitionID) int64 { return s.partition(id).windowMemory(s.Level) }
+func (s *State) WindowMemory(id PartitionID) int64 { return s.partition(id).windowMemory() }
 
-func (p *partition) windowMemory(level int) int64 {
-	if p == nil || !p.settings.FIFO || !p.mayEvict(level) {
+func (p *partition) windowMemory() int64 {
+	if p == nil || !p.settings.FIFO || !p.mayEvict() {
 		return 0
 	}
 	// On a FIFO queue, stuckMessages counts all resident messages, except those that are moving to another queue or wait

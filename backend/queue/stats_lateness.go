@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"chasqui/node/level/feature"
-	"chasqui/node/msgpack"
-)
+import "chasqui/node/msgpack"
 
 // This file measures how long consumers hold messages, from receive to delete. A delete after the visibility timeout is
 // late: the message may have been processed twice. The measurements only go into the result of the delete, from which
@@ -93,16 +90,5 @@ func (res *Result) TimeDelete(handle Handle, code Code, d Deliveries, nowMs int6
 			late.Refused = 1
 		}
 		res.Lateness.Add(late)
-	}
-}
-
-// omitNewerTimings clears the measurements that a slot at the given level (protocol version) must not report yet,
-// because frontends of older releases could not decode them.
-func (res *Result) omitNewerTimings(level int) {
-	if level < feature.LateDeletes {
-		res.Lateness = Lateness{}
-	}
-	if level < feature.HeldTime {
-		res.HeldMs = 0
 	}
 }

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // This file lists the partitions of a slot with their statistics, for the command line, the web console and metrics.
@@ -316,8 +314,7 @@ func (by Column) sortKey(s *PartitionStats) int {
 	}
 }
 
-// describe returns the statistics of p as of nowMs. It leaves out the fields that the slot's level (protocol version)
-// does not have yet.
+// describe returns the statistics of p as of nowMs.
 func (s *State) describe(p *partition, nowMs int64) PartitionStats {
 	settings := &p.settings
 	described := PartitionStats{
@@ -326,20 +323,16 @@ func (s *State) describe(p *partition, nowMs int64) PartitionStats {
 	}
 	described.Stats, _ = s.Stats(p.id, nowMs)
 
-	if s.Level < feature.ExpiryCounts {
-		described.Missed = 0
-	} else {
-		described.RetentionMs = s.effectiveRetentionMs(p)
-		if oldestMs := described.OldestSentMs; oldestMs > 0 { // a gap keeps the oldest message longer
-			described.RetentionMs = p.gap.expiryMs(described.RetentionMs, oldestMs) - oldestMs
-		}
-		described.ExpiredMs = p.lastExpiryMs
-		missedAtLastCommand := p.expiredUnread + p.missedInLog
-		if p.countsExpiries() && described.Missed > missedAtLastCommand {
-			described.ExpiredMs = nowMs // more messages have expired unread since then
-		}
+	described.RetentionMs = s.effectiveRetentionMs(p)
+	if oldestMs := described.OldestSentMs; oldestMs > 0 { // a gap keeps the oldest message longer
+		described.RetentionMs = p.gap.expiryMs(described.RetentionMs, oldestMs) - oldestMs
 	}
-	if oldest, ok := p.deadLettersByAge.Min(); ok && s.Level >= feature.DeadLetterAges {
+	described.ExpiredMs = p.lastExpiryMs
+	missedAtLastCommand := p.expiredUnread + p.missedInLog
+	if p.countsExpiries() && described.Missed > missedAtLastCommand {
+		described.ExpiredMs = nowMs // more messages have expired unread since then
+	}
+	if oldest, ok := p.deadLettersByAge.Min(); ok {
 		described.RetainedFromMs = oldest.originalSentMs
 	}
 	if settings.FIFO {

@@ -1,14 +1,11 @@
 package queue
 
-import (
-	"chasqui/node/level/feature"
-	"chasqui/node/msgpack"
-)
+import "chasqui/node/msgpack"
 
 // Outcomes count the less common ways in which messages enter or leave a partition. Sends and deletes are in Counters,
 // and messages that expire before their first receive are in Stats.Missed. With Outcomes, Counters and Stats.Missed
-// together, an operator can account for every message. The counts are replicated, and begin when the slot's protocol
-// version reaches feature.Balances.
+// together, an operator can account for every message. The counts are replicated, and do not include what happened
+// below level 11.
 type Outcomes struct {
 	// MovedIn counts the messages that arrived as dead letters, by a move task, or from a backup. MovedOut counts those
 	// that a move task took to another queue.
@@ -52,7 +49,7 @@ func (o *Outcomes) write(out *chunkWriter) {
 
 // countOutcome adds a number of messages to one of the counts in p.outcomes. The argument field points to that count.
 func (p *partition) countOutcome(field *uint64, messages int) {
-	if p.level >= feature.Balances {
+	if !p.old.noOutcomes {
 		*field += uint64(messages)
 	}
 }

@@ -4,12 +4,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 func TestOutcomesBeginWithTheirLevelAndSurviveASnapshot(t *testing.T) {
-	for level, want := range map[int]Outcomes{feature.Balances - 1: {}, feature.Balances: {Dead: 1, Purged: 1}} {
+	for level, want := range map[int]Outcomes{10: {}, 11: {Dead: 1, Purged: 1}} {
 		r := newRedriveRun(t, false, 1)
 		r.source.SetLevel(level)
 		r.send("g")

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"chasqui/backend/queue/sorted"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -146,7 +145,7 @@ func (t *tiers) writeSegments(out *chunkWriter, onDisk bool) {
 		out.encode(recordDelayedSegments, 0, func(*msgpack.Writer) {})
 		delayed := slices.Collect(t.spilledDelayed.closed.Ascend)
 		// Replicas may differ in the order of segments that are due together. Sorting makes their snapshots equal.
-		if out.level >= feature.EvictedBodies {
+		if !out.old.delayedSegmentsUnsorted {
 			slices.SortFunc(delayed, func(a, b segment) int { return cmp.Compare(a.number, b.number) })
 		}
 		for i := range delayed {

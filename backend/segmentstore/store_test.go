@@ -13,7 +13,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 )
@@ -134,7 +133,7 @@ func TestSweepKeepsWhatTheStateNames(t *testing.T) {
 	disk := memdisk.New()
 	s := open(t, disk)
 	state := queue.NewState()
-	state.Level, state.SegmentsOnDisk = level.Newest, true
+	state.SegmentsOnDisk = true
 	id := queue.PartitionID{Queue: 1}
 	apply := func(c queue.Command) {
 		c.Partition, c.SettingsVersion = id, 1

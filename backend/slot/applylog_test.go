@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/node/level/feature"
 )
 
 // TestApplyLogSaysWhatWasDone pins the lines for each kind of command, without the names of fields.
@@ -103,7 +102,7 @@ func TestApplyLogSaysWhatWasDone(t *testing.T) {
 		apply(9, 1604, queue.Command{Kind: queue.KindMoveTask, MoveTask: &queue.MoveTask{Operation: queue.TaskStep}}))
 	require.Empty(t, apply(9, 1005), "an entry without commands says nothing")
 
-	partition.Partition, machine.Level = 4, feature.GiveUpSegments
+	partition.Partition = 4
 	settings = &queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000}
 	apply(10, 1700, queue.Command{Kind: queue.KindConfigure, Settings: settings},
 		queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{}, {}}},

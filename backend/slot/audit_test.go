@@ -12,7 +12,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/linearizability"
-	"chasqui/node/level"
 
 	"github.com/stretchr/testify/require"
 )
@@ -22,7 +21,6 @@ import (
 func TestTheNaiveQueueAgrees(t *testing.T) {
 	for seed := range uint64(auditedSeeds()) {
 		run := newAuditedRun(seed)
-		run.drawLevel()
 		for range 300 {
 			run.step()
 		}
@@ -47,7 +45,6 @@ func TestTheNaiveQueueAgreesOnSchedules(t *testing.T) {
 	for seed := range uint64(seeds) {
 		r := newAuditedRun(seed)
 		id := queue.PartitionID{Queue: 13}
-		r.machines[0].Level, r.machines[1].Level = level.Newest, level.Newest
 		r.configure(id, queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000, Flow: queue.Flow{MaxDelayMs: 60_000}})
 		scheduled := func() queue.Send {
 			r.sent++
@@ -146,7 +143,6 @@ func newAuditedRun(seed uint64) *auditedRun {
 		settings: map[queue.PartitionID]*queue.Settings{}, handles: map[queue.PartitionID][]queue.Handle{}}
 	for i := range r.machines {
 		r.machines[i] = queue.NewState()
-		r.machines[i].Level = 4
 	}
 	settings := queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000}
 	r.configure(auditedDead, settings)
@@ -160,12 +156,6 @@ func newAuditedRun(seed uint64) *auditedRun {
 	redriven.Log = queue.LogSettings{Queue: auditedLog.Queue}
 	r.configure(auditedGroup, redriven)
 	return r
-}
-
-func (r *auditedRun) drawLevel() {
-	if r.IntN(3) > 0 {
-		r.machines[0].Level, r.machines[1].Level = level.Newest, level.Newest
-	}
 }
 
 // readBodies reads evicted bodies, whose segments the states hold.
@@ -392,7 +382,6 @@ func (r *auditedRun) task() {
 func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 	for seed := range uint64(auditedSeeds()) {
 		r := newAuditedRun(seed)
-		r.drawLevel()
 		settings := queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1, Delivery: queue.ExactlyOnce,
 			FIFO: seed%2 == 0, DedupPerGroup: seed%2 == 0,
 			Redrive: queue.Redrive{MaxReceives: 1 + r.Uint32N(4), Target: queue.Target{Account: "1", Name: "dead"},

@@ -20,7 +20,7 @@ const gapTolerance = time.Minute
 func (s *Slot) gapCommand(jumpMs int64) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state.Level < feature.ClockJumps {
+	if s.state.Level() < feature.ClockJumps {
 		return nil
 	}
 	command := queue.Command{Kind: queue.KindOpenGap, Gap: &queue.Gap{LengthMs: jumpMs}}

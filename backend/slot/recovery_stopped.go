@@ -35,8 +35,7 @@ type Stopped struct {
 func ReadStopped(
 	host node.Host, replicas *replication.Stopped, number uint32, others ...replication.Copy,
 ) (*Stopped, error) {
-	s := &Stopped{state: queue.NewState()}
-	s.state.SegmentsOnDisk = true
+	s := &Stopped{state: newState()}
 	var err error
 	const readOnly = 0 // Open takes the size of new files, and 0 opens the store read-only
 	s.store, err = segmentstore.Open(host, replicas.Dir(number), readOnly)

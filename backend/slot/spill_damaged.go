@@ -146,7 +146,7 @@ func (s *Slot) queryDamagedCopy(ctx context.Context, member replicas.MemberName,
 func (s *Slot) handleDamagedQuery(ctx context.Context, segment *queue.Segment) []byte {
 	records, state := s.localDamagedCopy(ctx, segment)
 	s.mu.Lock()
-	level := s.state.Level
+	level := s.state.Level()
 	s.mu.Unlock()
 	return encodeCopy(level, state, records)
 }

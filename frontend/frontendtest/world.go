@@ -80,7 +80,7 @@ func NewWorld(t testing.TB) *World {
 	require.NoError(t, err)
 	for i := range w.Slots {
 		w.Slots[i] = queue.NewState()
-		w.Slots[i].Level = level.Newest
+		w.Slots[i].SetLevel(level.Newest)
 	}
 	w.Change(t, &catalog.Command{Kind: catalog.KindRegisterHost, Host: catalog.Host{ID: "h", Incarnation: 1,
 		Address: "h:1"}})

@@ -26,7 +26,7 @@ func TestAScheduleBelongsToItsUserOrRole(t *testing.T) {
 		w.Mu.Lock()
 		defer w.Mu.Unlock()
 		for i := range w.Slots {
-			w.Slots[i].Level = level
+			w.Slots[i].SetLevel(level)
 		}
 	}
 	setLevel(feature.ScheduleOwners - 1)
