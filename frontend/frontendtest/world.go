@@ -75,7 +75,6 @@ func NewWorld(t testing.TB) *World {
 	require.NoError(t, err)
 	t.Cleanup(host.Tasks.Stop)
 	w := &World{Host: host, Catalog: catalog.New(), changed: make(chan struct{}), Cooldown: 60_000}
-	w.Catalog.Level = level.Newest
 	w.Keyring, err = encryption.NewKeyring(host.Random)
 	require.NoError(t, err)
 	for i := range w.Slots {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/level"
 	"chasqui/node/msgpack"
 
 	"github.com/stretchr/testify/require"
@@ -70,7 +71,7 @@ func TestPatchRefusesWhatItCannotStore(t *testing.T) {
 // be restored from a backup.
 func TestOldFIFOQueuesCanBeMadeAgain(t *testing.T) {
 	c := catalog.New()
-	c.Level = 4
+	c.SetLevel(4)
 	create := func(name string, attributes catalog.Attributes) *catalog.Result {
 		command := catalog.Command{Kind: catalog.KindCreateQueue, Account: "1", Name: name,
 			Patch: catalog.Patch{Given: attributes.NamesForCreation(), Values: attributes}}
@@ -84,7 +85,7 @@ func TestOldFIFOQueuesCanBeMadeAgain(t *testing.T) {
 	attributes.Partitions = 2
 	old := create("old.fifo", attributes)
 	require.Equal(t, catalog.OK, old.Code)
-	c.Level = 5
+	c.SetLevel(level.Newest)
 	require.Equal(t, catalog.InvalidAttribute, create("new.fifo", old.Queue.Attributes).Code)
 	require.Equal(t, catalog.OK, create("new.fifo", old.Queue.CreationAttributes()).Code)
 }

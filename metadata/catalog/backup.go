@@ -215,12 +215,12 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		b.noteReport(n, c.nowMs)
 		return &Result{}
 	case SeriesBegun:
-		return b.beginSeries(n.turnID(), c.Level)
+		return b.beginSeries(n.turnID(), c.level)
 	case TurnHeld, TurnEnded:
 		return b.Turns.applyNote(n)
 	case BackupMade:
 		b.LatestMs = max(b.LatestMs, c.nowMs-n.AgeMs)
-		if c.Level >= feature.BackupReports {
+		if !c.old.noBackupIDs {
 			b.noteWritten(n.Backup) // the backup command of an earlier release sends no BackupWritten
 			b.noteFingerprints(n.Backup, n.Fingerprints)
 		}
@@ -250,10 +250,10 @@ func (c *Catalog) beginRestore(id uint64) {
 	if b.RestoredID != id { // a repeated restore of the same backup keeps its count of identities
 		b.RestoredIdentityCount = 0
 	}
-	if c.Level >= feature.DatedBackups {
+	if !c.old.restoreKeepsBackupTime {
 		b.LatestMs = 0 // the backups so far lack the restored queues
 	}
-	b.invalidateReports(InvalidatedByRestore, c.Level)
+	b.invalidateReports(InvalidatedByRestore, c.level)
 	b.RestoredID = id
 	b.RestoredMs = c.nowMs
 	b.FilledQueues = nil

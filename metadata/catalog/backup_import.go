@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -135,7 +134,7 @@ func (q *Queue) RetentionMs(configuredSeconds int, maxMs int64) int64 {
 // same retention at every start, and that must not expire the restored messages.
 func (c *Catalog) endsRetentionExtension(q *Queue, patch *Patch, next *Attributes) bool {
 	switch {
-	case c.Level < feature.RetentionExtensions: // the rule of earlier releases, which some hosts may still run
+	case c.old.anyRetentionEndsExtension:
 		return patch.has(attributeNameRetention) || patch.has("RetentionPeriod")
 	case q.IsLog(): // a log queue has its own retention attribute
 		return next.LogSeconds() != q.Attributes.LogSeconds()

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level"
 )
 
 // restoredCatalog returns a function that applies a command to a catalog which comes from a snapshot each time.
@@ -17,7 +15,7 @@ func restoredCatalog(t *testing.T) (*Catalog, func(*Command) *Result) {
 		_, err := c.Snapshot().WriteTo(&snapshot)
 		require.NoError(t, err)
 		require.NoError(t, c.Restore(&snapshot))
-		c.Level, command.Actor = level.Newest, &Actor{}
+		command.Actor = &Actor{}
 		return c.Apply(1_700_000_000_000, [][]byte{command.Encode()})[0].(*Result)
 	}
 	apply(&Command{Kind: KindRegisterHost, Host: Host{ID: "h", Incarnation: 1, Address: "h:1"}})

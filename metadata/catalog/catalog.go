@@ -35,10 +35,8 @@ const (
 // Catalog is the state machine. It is not safe for concurrent use. The records that it returns are immutable, so
 // callers can read them concurrently.
 type Catalog struct {
-	// Level is the feature level of the catalog's Raft group: the protocol version on which its hosts agree (package
-	// level). The effect of a command, and the content of a snapshot, may depend on it. The owner of the catalog must
-	// change it between two calls of Apply, at the same log position on every host, and set it again after Restore.
-	Level int
+	level int      // see SetLevel
+	old   oldRules // how the level differs from today's behaviour
 
 	ring  *Ring // maps queue names to shards; nil without shards
 	shard int   // the number of this shard, or 0 for the root catalog
@@ -74,10 +72,10 @@ type Catalog struct {
 	clusterVersion    uint64                    // the version of the latest change of hosts or slots
 }
 
-// New returns an empty catalog.
+// New returns an empty catalog. It follows today's rules until SetLevel is called.
 func New() *Catalog {
 	return &Catalog{
-		Level:              1,
+		level:              anyLevel,
 		queues:             btree.NewG(treeDegree, queueLess),
 		pushOrSourceQueues: btree.NewG(treeDegree, queueLess),
 		tombstones:         btree.NewG(treeDegree, tombstoneExpiryLess),
@@ -110,12 +108,14 @@ func NewShard(number, slots int) *Catalog {
 	return c
 }
 
-// NewEmpty returns an empty catalog with the same role as c: the root, or the same shard.
+// NewEmpty returns an empty catalog with the same level and role as c: the root, or the same shard.
 func (c *Catalog) NewEmpty() *Catalog {
-	if c.shard == 0 {
-		return New()
+	empty := New()
+	if c.shard != 0 {
+		empty = NewShard(c.shard, len(c.slotLoad))
 	}
-	return NewShard(c.shard, len(c.slotLoad))
+	empty.SetLevel(c.level)
+	return empty
 }
 
 func queueLess(a, b *Queue) bool { return keyLess(a.Account, a.Name, b.Account, b.Name) }
@@ -165,7 +165,7 @@ func (c *Catalog) applyEncoded(operation []byte) *Result {
 		c.trail.loggedUpTo = max(c.trail.loggedUpTo, command.LoggedUpTo)
 	}
 	if result.Code != NotReady { // after NotReady, a retry must be executed again
-		c.results.remember(c.nowMs, command.RequestID, result, c.Level)
+		c.remember(command.RequestID, result)
 	}
 	return result
 }

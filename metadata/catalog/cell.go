@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -136,7 +135,7 @@ func (c *Catalog) registerCell(wanted *Cell) *Result {
 	cells := slices.Clone(c.Cells())
 	at := slices.IndexFunc(cells, func(cell Cell) bool { return cell.ID == wanted.ID })
 	switch {
-	case c.Level < feature.Cells:
+	case c.old.noCells:
 		return rejected(NotReady, "there can be more cells once all hosts run this version")
 	case len(cells) == 0:
 		return rejected(NotReady, "the first cell has no slots yet")
@@ -198,14 +197,13 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	cells := slices.Clone(c.Cells())
 	at := slices.IndexFunc(cells, func(cell Cell) bool { return cell.ID == change.ID })
 	// A cell normally passes through CellEvacuating before it is removed. A lost cell is removed in one step instead. So
-	// if the removal is rejected, the cell keeps its old state and is not left evacuating. This shortcut exists only from
-	// the level feature.IdempotentHostCommands on.
-	skipsEvacuation := change.Lost && change.To == CellRemoved && c.Level >= feature.IdempotentHostCommands
+	// if the removal is rejected, the cell keeps its old state and is not left evacuating.
+	skipsEvacuation := change.Lost && change.To == CellRemoved && !c.old.lostCellsEvacuate
 	switch {
-	case c.Level < feature.Cells:
+	case c.old.noCells:
 		return rejected(NotReady, "there can be more cells once all hosts run this version")
-	case change.Lost && c.Level < feature.LostCells:
-		return rejected(NotReady, "a lost cell can be removed from level %d on", feature.LostCells)
+	case change.Lost && c.old.noLostCells:
+		return rejected(NotReady, "a lost cell can be removed from level 8 on")
 	case at < 0:
 		return rejected(NoSuchIdentity, "no cell is called %s", change.ID)
 	case cells[at].State == change.To:

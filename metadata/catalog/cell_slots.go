@@ -2,8 +2,6 @@ package catalog
 
 import (
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // This file adds slots (Raft groups that store partitions of queues) to a cell (a group of backend hosts). The initial
@@ -53,7 +51,7 @@ func (c *Catalog) growCell(change *CellChange) *Result {
 	cell := &cells[at]
 	slotCount := cell.InitialSlots + uint16(len(cell.AddedSlots))
 	switch {
-	case c.Level < feature.CellGrowth:
+	case c.old.noCellGrowth:
 		return rejected(NotReady, "a cell can get more slots once all hosts run this version")
 	case c.hasShards():
 		return rejected(BadCommand, "an installation whose queues are in shards (--shards) gets no more slots")
@@ -92,7 +90,7 @@ func (c *Catalog) onlyAddsSlots(assignment Assignment) bool {
 			return false
 		}
 	}
-	return c.Level >= feature.CellGrowth && len(c.slots) > 0
+	return !c.old.noCellGrowth && len(c.slots) > 0
 }
 
 // addSlots creates the slots of an assignment next to the existing ones. Each replica is bound to the data directory

@@ -8,13 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
 
 func TestThereAreAtMostCellsMaxCells(t *testing.T) {
 	s := &script{t: t, catalog: catalog.New()}
-	s.catalog.Level = feature.Cells
 	s.run([]string{"register", "b", "1", "b:1"})
 	s.run([]string{"assign", "1", "1"})
 	for i := 2; i <= catalog.CellsMax+1; i++ {
@@ -26,7 +24,6 @@ func TestThereAreAtMostCellsMaxCells(t *testing.T) {
 
 func TestPartitionsLeaveCrowdedSlotsForNewOnes(t *testing.T) {
 	s := &script{t: t, catalog: catalog.New()}
-	s.catalog.Level = feature.CellGrowth
 	s.run([]string{"register", "b", "1", "b:1"})
 	s.run([]string{"assign", "1", "1"})
 	queues := 0
@@ -68,7 +65,6 @@ func TestAnAddedSlotKnowsTheFoldersOfItsHosts(t *testing.T) {
 // A further cell has its own catalog, in which the slots of others have no replicas.
 func TestSlotsOfAFurtherCellBeginLater(t *testing.T) {
 	s := &script{t: t, catalog: catalog.New()}
-	s.catalog.Level = feature.Cells
 	s.run([]string{"register", "b", "1", "b:1"})
 	s.run([]string{"register", "d", "1", "d:1"})
 	applyOne(t, s.catalog, catalog.Command{Kind: catalog.KindAssignSlots, Assignment: catalog.Assignment{nil, nil, {"b"}}})
@@ -86,7 +82,6 @@ func TestSlotsOfAFurtherCellBeginLater(t *testing.T) {
 
 func TestASlotGetsTwoReplicasAtOnce(t *testing.T) {
 	s := &script{t: t, catalog: catalog.New()}
-	s.catalog.Level = feature.Newcomers
 	s.run([]string{"register", "a", "1", "a:1"})
 	s.run([]string{"assign", "1", "1"})
 	s.run([]string{"register", "b", "2", "b:1"})

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -220,7 +219,6 @@ func samplePushed(t *testing.T) *catalog.Catalog {
 // sampleLogs has a log.
 func sampleLogs(t *testing.T) *catalog.Catalog {
 	c := sampleCatalog(t)
-	c.Level = 3
 	return applied(t, c, "create-log")
 }
 
@@ -228,7 +226,6 @@ func sampleLogs(t *testing.T) *catalog.Catalog {
 // migrates.
 func sampleMigrations(t *testing.T) *catalog.Catalog {
 	c := sampleCatalog(t)
-	c.Level = feature.Migration
 	applied(t, applied(t, c, "grow-queue"), "begin-migration")
 	applyOne(t, c, catalog.Command{Kind: catalog.KindEndMigration,
 		Migration: catalog.Migration{ID: c.Migrations()[0].ID, Moved: true}})
@@ -240,7 +237,6 @@ func sampleMigrations(t *testing.T) *catalog.Catalog {
 // sampleGrown has a cell that has got two slots, one of which has had a leader.
 func sampleGrown(t *testing.T) *catalog.Catalog {
 	c := sampleCatalog(t)
-	c.Level = feature.CellGrowth
 	applied(t, c, "grow-cell")
 	applyOne(t, c, catalog.Command{Kind: catalog.KindAssignSlots, Assignment: catalog.Assignment{nil, nil, {"backend-1"},
 		{"backend-1"}}})

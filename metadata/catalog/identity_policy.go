@@ -11,8 +11,8 @@ import (
 //
 //	{"AWS":"arn:aws:iam::123456789012:user/ann#CHSU5VJ2..."}
 //
-// This file has the functions that add and remove these IDs. A policy that was stored below the level
-// feature.PolicyUserIDs has only the names.
+// This file has the functions that add and remove these IDs. A policy that a release before level 6 has stored
+// has only the names.
 
 // These expressions match compact JSON, in which some encoders write / as \/.
 var (

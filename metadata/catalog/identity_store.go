@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"github.com/google/btree"
-
-	"chasqui/node/level/feature"
 )
 
 // This file stores, changes and deletes identities: accounts, their users, and the access keys of either. Every
@@ -215,10 +213,10 @@ func (c *Catalog) somethingOwnedBy(owner *Identity) string {
 		return owned
 	}
 
-	// From the level (protocol version) feature.TopicsKeepAccount on, an SNS topic also prevents the deletion of its
-	// account. Topics are stored as hidden queues, whose names begin with TopicRecord(""). At most one of them is the
-	// internal SignerTopic, which does not count. So listing two records is enough to find a topic that counts.
-	if owner.isAccount() && c.Level >= feature.TopicsKeepAccount {
+	// An SNS topic also prevents the deletion of its account. Topics are stored as hidden queues, whose names begin with
+	// TopicRecord(""). At most one of them is the internal SignerTopic, which does not count. So listing two records is
+	// enough to find a topic that counts.
+	if owner.isAccount() && !c.old.topicsKeepNoAccount {
 		records, _ := c.List(owner.Account, TopicRecord(""), "", 2)
 		for _, record := range records {
 			if record.Name != TopicRecord(SignerTopic) {

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // This file executes the commands that decide whose public keys the cluster accepts. An operator invites a new host or
@@ -58,7 +56,7 @@ func (c *Catalog) addPinFileKeys(keys []HostKey) {
 	// An installation on a single machine may have changed its address. The records with the old address are deleted at
 	// the end of this function.
 	outdated := c.hostKeys.find(func(k *HostKey) bool {
-		return c.Level >= feature.Newcomers && k.HasOutdatedAddress(keys)
+		return !c.old.keepsOutdatedAddresses && k.HasOutdatedAddress(keys)
 	})
 	for i := range keys {
 		k := keys[i]
@@ -210,7 +208,7 @@ func (c *Catalog) revokeHost(target HostKey) *Result {
 		// shows that the command has already succeeded. revokeKey would record only the fingerprint, so the full record is
 		// stored here first.
 		isNewRevocation := k.isOpenInvitation() || !c.hostKeys.isRevoked(k.Fingerprint)
-		if c.Level >= feature.IdempotentHostCommands && isNewRevocation {
+		if !c.old.anonymousRevocations && isNewRevocation {
 			c.hostKeys.revoke(&revokedKey{version: c.nextKeysVersion(), fingerprint: k.Fingerprint, id: k.ID, role: k.Role})
 		}
 		c.revokeKey(k)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/btree"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -122,7 +121,7 @@ func (c *Catalog) setDataKey(command *Command) *Result {
 			AccountDataKeysMax)
 	}
 
-	fromBackup := !exists && next.ID != 0 && c.Level >= feature.RestoredDataKeys
+	fromBackup := !exists && next.ID != 0 && !c.old.renumbersDataKeys
 	rewrapped := exists && next.ID == known.ID
 	if fromBackup {
 		// A new key normally gets the catalog's next version as its ID. Advance the version to at least the restored ID,
@@ -148,9 +147,8 @@ func (c *Catalog) setDataKey(command *Command) *Result {
 // deleted ones that can be restored.
 func (c *Catalog) hadQueuesBefore(key *DataKey, fromBackup bool) bool {
 	// This catalog cannot see the queues that matter if they are stored in shards, or if the key comes from a backup. It
-	// then trusts a command that has already set CreatedAfterQueues. For a key from a backup, it does so from the level
-	// feature.DataKeysFirst on, which lets a restore create the keys before the queues.
-	trustsCommand := c.hasShards() || (fromBackup && c.Level >= feature.DataKeysFirst)
+	// then trusts a command that has already set CreatedAfterQueues. So a restore can create the keys before the queues.
+	trustsCommand := c.hasShards() || (fromBackup && !c.old.dataKeysAfterQueues)
 	if trustsCommand && key.CreatedAfterQueues {
 		return true
 	}

@@ -105,7 +105,7 @@ func (k *HostKey) Fields(f *msgpack.Fields) {
 type revokedKey struct {
 	version     uint64 // of the revocation
 	fingerprint string // "" if an invitation was withdrawn
-	id, role    string // of the key's owner; "" if unknown, or if revoked below feature.IdempotentHostCommands
+	id, role    string // of the key's owner; "" if unknown, or if revoked by a release before level 9
 }
 
 // Fields implements msgpack.Record.
@@ -190,7 +190,7 @@ func (c *Catalog) HostKeys() (keys []*HostKey, revoked []string, version uint64)
 }
 
 // FormerHostKeys returns the revoked keys and the withdrawn invitations, the earliest first. Only ID, Role and
-// Fingerprint are set. Revocations from below the level feature.IdempotentHostCommands are missing.
+// Fingerprint are set. Revocations by releases before level 9 are missing.
 func (c *Catalog) FormerHostKeys() (keys []*HostKey) {
 	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
 		if k.id != "" {

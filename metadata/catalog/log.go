@@ -5,8 +5,6 @@ import (
 	"math"
 	"strconv"
 	"time"
-
-	"chasqui/node/level/feature"
 )
 
 // This file has the catalog's rules for log queues, which are unrelated to the Raft log. Like a Kafka topic, a log
@@ -145,7 +143,7 @@ func (c *Catalog) findLogForGroup(account string, patch *Patch, group *Attribute
 // one. So the group may keep its current delay, oldDelay.
 func (c *Catalog) checkConsumerGroupDelay(oldDelay int, next *Attributes) *Result {
 	setsNewDelay := next.DelaySeconds != 0 && next.DelaySeconds != oldDelay
-	if c.Level >= feature.NoGroupDelay && next.isConsumerGroup() && setsNewDelay {
+	if !c.old.allowsGroupDelay && next.isConsumerGroup() && setsNewDelay {
 		return &Result{Code: InvalidAttribute, Attribute: "DelaySeconds",
 			Detail: "set it on the log, which delays the messages for all its consumer groups"}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -58,7 +57,7 @@ func (c *Catalog) beginMigration(wanted *Migration) *Result {
 	switch {
 	case !ok:
 		return &Result{Code: NoSuchQueue}
-	case c.Level < feature.Migration:
+	case c.old.noMigrations:
 		return rejected(NotReady, "partitions can migrate once all hosts run this version")
 	case q.IsGroup():
 		return rejected(BadCommand, "%s is a consumer group and follows its log, %s", q.Name, q.Attributes.Log)

@@ -3,8 +3,6 @@ package catalog
 import (
 	"slices"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // This file adds a partition to a queue that is in use, for more throughput. There are two ways:
@@ -22,12 +20,10 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 	if !ok {
 		return &Result{Code: NoSuchQueue}
 	}
-	// A split does not use wanted.To, so it need not be a valid slot. But releases from before feature.Cells reject an
-	// invalid wanted.To even for a split. Below that level some replicas may run such a release, so this code must reject
-	// it too.
-	needsValidSlot := !q.GrowsBySplitting() || c.Level < feature.Cells
+	// A split does not use wanted.To, so it need not be a valid slot.
+	needsValidSlot := !q.GrowsBySplitting() || c.old.splitNeedsSlot
 	switch {
-	case c.Level < feature.Migration:
+	case c.old.noMigrations:
 		return rejected(NotReady, "queues can get more partitions once all hosts run this version")
 	case int(wanted.Partition) >= len(q.Slots) || (needsValidSlot && !c.hasSlot(wanted.To)):
 		return rejected(BadCommand, "there is no partition %d of %s, or no slot %d", wanted.Partition, q.Name, wanted.To)
@@ -37,7 +33,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 			strings.Join(q.Attributes.growthBlockers(), " or "))
 	case c.migrations[q.ID] != nil:
 		return rejected(Conflict, "partition %d of %s migrates", c.migrations[q.ID].Partition, q.Name)
-	case c.Level >= feature.SourceOptions && !q.CanGrow():
+	case !c.old.uncheckedSources && !q.CanGrow():
 		return rejected(BadCommand, "%s keeps its partitions while it has a source, because it delivers exactly once", q.Name)
 	}
 
@@ -73,7 +69,7 @@ func (q *Queue) CanGrow() bool {
 	return q.canGrowIgnoringSource() && !q.Attributes.deduplicatesWithSource()
 }
 
-// canGrowIgnoringSource is CanGrow without its last rule, which applies only from the level feature.SourceOptions on.
+// canGrowIgnoringSource is CanGrow without its last rule, which earlier levels lack (oldRules.uncheckedSources).
 func (q *Queue) canGrowIgnoringSource() bool {
 	switch {
 	case q.LogID != 0 || !q.HasLeader(): // LogID is set for logs and consumer groups

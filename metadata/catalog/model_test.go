@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/level"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 
 	"github.com/stretchr/testify/require"
@@ -177,11 +179,15 @@ func TestAgainstModel(t *testing.T) {
 
 // TestReplicasStayEqual gives the same random commands to a catalog and to another one that is restored from its
 // snapshot in between. The test takes so long that results and deleted names are forgotten. Every result must be the
-// same byte for byte, and so must the snapshots, because replicas compare digests of them.
+// same byte for byte, and so must the snapshots, because replicas compare digests of them. Only the text of
+// a cached result may be missing, at the levels at which it is not replicated.
 func TestReplicasStayEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const account = "1"
+		groupLevel := rapid.IntRange(level.Supported().Oldest, level.Newest).Draw(t, "level")
 		kept, restored := catalog.New(), catalog.New()
+		kept.SetLevel(groupLevel)
+		restored.SetLevel(groupLevel)
 		now := int64(1)
 		apply := func(commands ...*catalog.Command) {
 			var operations [][]byte
@@ -190,7 +196,11 @@ func TestReplicasStayEqual(t *testing.T) {
 			}
 			results, others := kept.Apply(now, operations), restored.Apply(now, operations)
 			for i := range results {
-				require.Equal(t, msgpack.Encode(results[i].(*catalog.Result)), msgpack.Encode(others[i].(*catalog.Result)))
+				want, got := *results[i].(*catalog.Result), others[i].(*catalog.Result)
+				if groupLevel >= feature.UnreplicatedTexts && got.Detail == "" {
+					want.Detail = ""
+				}
+				require.Equal(t, msgpack.Encode(&want), msgpack.Encode(got))
 			}
 		}
 		apply(&catalog.Command{Kind: catalog.KindRegisterHost, Host: catalog.Host{ID: "a", Incarnation: 1, Address: "a:1"}},
@@ -204,6 +214,7 @@ func TestReplicasStayEqual(t *testing.T) {
 			if rapid.IntRange(0, 9).Draw(t, "restore") == 0 {
 				next := catalog.New()
 				require.NoError(t, next.Restore(bytes.NewReader(snapshotBytes(t, restored))))
+				next.SetLevel(groupLevel)
 				restored = next
 			}
 		}

@@ -141,14 +141,12 @@ func (p *Patch) syncAttributeTags(tags map[string]string, a *Attributes) map[str
 }
 
 // firstDifference returns the name of the first attribute that the patch would change, in the table's order, or "". The
-// parameter a has the current values, and level is the feature level.
-func (p *Patch) firstDifference(a *Attributes, level int) string {
+// parameter a has the current values. The regions in ARNs are ignored, unless withRegions is true.
+func (p *Patch) firstDifference(a *Attributes, withRegions bool) string {
 	for i := range attributeTable {
 		attr := &attributeTable[i]
-		// attr.equal ignores the regions in ARNs. But the releases with level 1 compared strings exactly. So at level 1,
-		// string attributes are still compared exactly.
 		same := attr.equal(&p.Values, a)
-		if text := attr.stringField(a); level == 1 && text != nil {
+		if text := attr.stringField(a); withRegions && text != nil {
 			same = *attr.stringField(&p.Values) == *text
 		}
 		if p.has(attr.Name) && !same {

@@ -13,15 +13,14 @@ import (
 // logs (queues that keep their messages after deletion), consumer groups (queues that read a log), and SNS topics with
 // their subscriptions.
 //
-// A slot is a Raft group that stores partitions of queues. c.Level is the protocol version on which all hosts agree;
-// rules that were added later apply only from a certain level on.
+// A slot is a Raft group that stores partitions of queues.
 
 // createQueue creates a queue, or returns the existing one. Creation is idempotent as in SQS
 // (docs/sqs-behaviour.md#createqueue): it fails only if an attribute in the request differs from that of the existing
 // queue. Tags are not compared. createQueue also executes KindImportQueue, which recreates a queue from a backup.
 func (c *Catalog) createQueue(command *Command) *Result {
 	if q, ok := c.Queue(command.Account, command.Name); ok {
-		if name := command.Patch.firstDifference(&q.Attributes, c.Level); name != "" {
+		if name := command.Patch.firstDifference(&q.Attributes, c.old.comparesRegions); name != "" {
 			return &Result{Code: QueueExists, Attribute: name}
 		}
 		return &Result{Queue: q}
@@ -62,7 +61,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	}
 	if command.Kind == KindImportQueue {
 		command.Imported.applyTo(q)
-		if q.FIFO && c.Level >= feature.SequenceBases {
+		if q.FIFO && c.level >= feature.SequenceBases {
 			q.SequenceBases = importedSequenceBases(&command.Imported, c.nowMs)
 		}
 	}
@@ -129,7 +128,7 @@ func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	// Each partition remembers only its own messages, so partitions cannot deduplicate across message groups. A consumer
 	// group is exempt, because its log determines its partitions.
 	dedupsAcrossPartitions := a.FifoQueue && a.Partitions > 1 && a.DeduplicationScope != ScopeMessageGroup
-	if c.Level >= feature.GroupScopeRequired && dedupsAcrossPartitions && !a.isConsumerGroup() {
+	if !c.old.dedupsAcrossPartitions && dedupsAcrossPartitions && !a.isConsumerGroup() {
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions,
 			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
 	}
@@ -162,7 +161,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 		return rejection
 	}
 
-	if len(q.Tags) > 0 && c.Level >= feature.AttributeTags {
+	if len(q.Tags) > 0 && !c.old.staleAttributeTags {
 		next.Tags = patch.syncAttributeTags(q.Tags, &next.Attributes) // a tag can mirror an attribute
 	}
 	next.Tags = changedTags(next.Tags, command)
@@ -199,9 +198,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 func (c *Catalog) checkPatch(q *Queue, patch *Patch) *Result {
 	if attr := patch.firstImmutableChange(&q.Attributes); attr != nil {
 		rejection := &Result{Code: InvalidAttribute, Attribute: attr.Name, Detail: attr.ImmutableReason}
-		// Results are replicated state, so all replicas must produce the same text. At level 1, some replicas may run an old
-		// release, so use the text of that release.
-		if c.Level == 1 && attr.Name == attributeNamePartitions {
+		if c.old.firstPartitionsText && attr.Name == attributeNamePartitions {
 			rejection.Detail = "the number of partitions is fixed at creation"
 		}
 		return rejection

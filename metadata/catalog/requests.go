@@ -67,16 +67,15 @@ func (m *resultCache) lookup(id RequestID) (*Result, bool) {
 	return r.result, true
 }
 
-// remember caches a result, and drops the oldest results if the cache exceeds a limit. requestBytesMax applies only
-// from the level feature.RequestBytesLimit on. Below that level some replicas may run a release without this limit, and
-// all replicas must drop the same results.
-func (m *resultCache) remember(nowMs int64, id RequestID, result *Result, level int) {
+// remember caches a result, and drops the oldest results if the cache exceeds a limit.
+func (c *Catalog) remember(id RequestID, result *Result) {
 	if id == (RequestID{}) {
 		return
 	}
+	m := &c.results
 	m.lastNumber++
-	m.add(&cachedResult{id: id, number: m.lastNumber, appliedMs: nowMs, result: result})
-	for m.byAge.Len() > RequestsMax || (level >= feature.RequestBytesLimit && m.countedBytes(level) > requestBytesMax) {
+	m.add(&cachedResult{id: id, number: m.lastNumber, appliedMs: c.nowMs, result: result})
+	for m.byAge.Len() > RequestsMax || (!c.old.noResultBytesLimit && m.countedBytes(c.level) > requestBytesMax) {
 		m.forgetOldest()
 	}
 }

@@ -8,13 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level"
 )
 
 // A client that changes tags all the time must not fill the memory of the metadata hosts with remembered results.
 func TestRememberedResultsAreBoundedBySize(t *testing.T) {
 	c := catalog.New()
-	c.Level = level.Newest
 	change := func(command *catalog.Command) {
 		t.Helper()
 		require.Equal(t, catalog.OK, c.Apply(1000, [][]byte{command.Encode()})[0].(*catalog.Result).Code)

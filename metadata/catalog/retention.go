@@ -33,7 +33,7 @@ func (a *Attributes) logShortenedBy(next *Attributes) string {
 // checkProtectedRetention returns a rejection if the attributes in next would delete protected messages, or nil. A
 // command may turn off the protection and shorten the retention at once.
 func (c *Catalog) checkProtectedRetention(q *Queue, next *Attributes) *Result {
-	if c.Level < feature.ProtectedRetention || q.Restoring {
+	if c.level < feature.ProtectedRetention || q.Restoring {
 		return nil
 	}
 	reject := func(attribute, protected string) *Result {

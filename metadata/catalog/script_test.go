@@ -69,7 +69,7 @@ type script struct {
 // run executes one command:
 //
 //	at MS                                        set the time
-//	level N                                      set the level
+//	level N                                      set the level; a script begins at the newest
 //	register ID INCARNATION ADDRESS [MS]         register a host, whose data folder was made at MS to replace a lost one
 //	process ID INCARNATION BOOT REACHED          note a host's process, and show which is the latest
 //	assign SLOTS REPLICAS                        spread slots over the registered hosts
@@ -116,7 +116,7 @@ func (s *script) run(words []string) []string {
 		s.now = s.number(words[1])
 		return nil
 	case "level":
-		s.catalog.Level = int(s.number(words[1]))
+		s.catalog.SetLevel(int(s.number(words[1])))
 		return nil
 	case "register":
 		host := catalog.Host{ID: words[1], Incarnation: uint64(s.number(words[2])), Address: words[3]}

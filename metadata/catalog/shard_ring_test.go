@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
 
@@ -60,7 +59,6 @@ func TestShardsAreInAllDataCentersAndEachHostLeadsItsPart(t *testing.T) {
 // sampleShards is a root with a ring.
 func sampleShards(t *testing.T) *catalog.Catalog {
 	c := catalog.New()
-	c.Level = feature.Shards
 	return applied(t, applied(t, c, "register-host"), "assign-shards")
 }
 
@@ -75,7 +73,6 @@ func TestTheRootHasNoQueuesOnceThereAreShards(t *testing.T) {
 	other := catalog.Command{Kind: catalog.KindAssignSlots, Assignment: catalog.Assignment{{"backend-1"}, {"backend-1"}}}
 	require.Equal(t, catalog.AlreadyAssigned, c.Apply(1, [][]byte{other.Encode()})[0].(*catalog.Result).Code,
 		"shards are there for ever")
-	c.Level = feature.CellGrowth
 	grow := catalog.Command{Kind: catalog.KindChangeCell,
 		CellChange: catalog.CellChange{ID: catalog.FirstCell, TotalSlots: 4}}
 	require.Contains(t, c.Apply(1, [][]byte{grow.Encode()})[0].(*catalog.Result).Detail, "gets no more slots")
@@ -83,7 +80,6 @@ func TestTheRootHasNoQueuesOnceThereAreShards(t *testing.T) {
 
 func TestAShardNumbersItsQueuesAndKeepsThatInSnapshots(t *testing.T) {
 	c := catalog.NewShard(3, 2)
-	c.Level = feature.Shards
 	create := func(name string) *catalog.Queue {
 		command := catalog.Command{Kind: catalog.KindCreateQueue, Account: "111122223333", Name: name,
 			Actor: &catalog.Actor{}}
@@ -100,7 +96,6 @@ func TestAShardNumbersItsQueuesAndKeepsThatInSnapshots(t *testing.T) {
 	require.NoError(t, err)
 	c = c.NewEmpty()
 	require.NoError(t, c.Restore(&snapshot))
-	c.Level = feature.Shards
 	second := create("b")
 	require.Equal(t, first.ID+1, second.ID)
 	require.Equal(t, []uint16{0}, second.Slots)

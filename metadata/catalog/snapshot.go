@@ -173,7 +173,7 @@ func (c *Catalog) writeDataFrames(f *frameWriter) {
 	writeTree(f, frameIdentity, c.identities.changes)
 	writeTree(f, frameDataKey, c.dataKeys)
 	c.results.byAge.Ascend(func(r *cachedResult) bool {
-		f.frame(frameRequest, r.replicated(c.Level))
+		f.frame(frameRequest, r.replicated(c.level))
 		return f.err == nil
 	})
 	c.trail.events.Ascend(func(r *encodedEvent) bool {
@@ -239,7 +239,7 @@ func (f *frameWriter) write(b []byte) {
 }
 
 // Restore replaces the state with a snapshot that Snapshot.WriteTo has written. After an error the catalog is
-// unchanged. After success the caller must set Level again, which is not part of the snapshot.
+// unchanged. After success the caller must call SetLevel, because the level is not part of the snapshot.
 func (c *Catalog) Restore(r io.Reader) error {
 	next := c.NewEmpty()
 	frames := &frameReader{source: bufio.NewReaderSize(r, snapshotBuffer), crc: crc32.New(castagnoli)}

@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // A source is a queue at another SQS service, from which a queue fetches messages while its users move to chasqui
@@ -26,7 +24,7 @@ func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
 	// A new queue has no Slots yet. In an existing one, they include the partitions that were added after its creation.
 	partitions := max(next.Partitions, len(q.Slots))
 	switch {
-	case c.Level < feature.SourceOptions: // some hosts may run a release without these rules
+	case c.old.uncheckedSources:
 		return nil
 	case next.SourceUrl == "" && next.SourceLook != "": // SourceLook starts a check whether the source is empty
 		return reject("SourceLook", "the queue has no source")

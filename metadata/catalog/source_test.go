@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // TestSourcesOfAnEarlierLevelStay has two queues with one source, and one whose repeats go to several partitions.
@@ -20,14 +18,14 @@ func TestSourcesOfAnEarlierLevelStay(t *testing.T) {
 	grow := func(name string) Code {
 		return apply(&Command{Kind: KindGrowQueue, Migration: Migration{Account: "1", Name: name}}).Code
 	}
-	c.Level = feature.Sources
+	c.SetLevel(8)
 	apply(&Command{Kind: KindRegisterHost, Host: Host{ID: "h", Incarnation: 1, Address: "h:1"}})
 	apply(&Command{Kind: KindAssignSlots, Assignment: Assignment{{"h"}}})
 	require.Equal(t, []Code{OK, OK, OK, OK}, []Code{create("a", "http://old/1/q", DeliverAtLeastOnce, 1),
 		create("b", "http://old/1/q", DeliverAtLeastOnce, 1), create("c", "http://old/1/c", DeliverExactlyOnce, 1),
 		grow("c")})
 
-	c.Level = feature.SourceOptions
+	c.SetLevel(anyLevel)
 	require.Equal(t, []Code{InvalidAttribute, InvalidAttribute, BadCommand, OK}, []Code{
 		create("d", "http://old/1/q", DeliverAtLeastOnce, 1), create("e", "http://old/1/e", DeliverExactlyOnce, 2),
 		grow("c"), grow("a")})

@@ -19,11 +19,11 @@ func TestTheWordingOfRejectionsIsNotReplicatedState(t *testing.T) {
 	largeID := RequestID{15: 1}
 	withWording := func(detail string, level int) (c *Catalog) {
 		c = New()
-		c.Level = level
+		c.SetLevel(level)
 		for i := range results {
 			var id RequestID
 			binary.BigEndian.PutUint64(id[:], uint64(i+1))
-			c.results.remember(1, id, &Result{Code: Conflict, Detail: detail}, level)
+			c.remember(id, &Result{Code: Conflict, Detail: detail})
 		}
 		return c
 	}
@@ -41,14 +41,15 @@ func TestTheWordingOfRejectionsIsNotReplicatedState(t *testing.T) {
 		cached, _ := long.CachedResult(RequestID{7: 1})
 		require.Equal(t, "a much longer wording", cached.Detail, "a retry still gets the explanation")
 
-		short.results.remember(1, largeID, large, level)
-		long.results.remember(1, largeID, large, level)
+		short.remember(largeID, large)
+		long.remember(largeID, large)
 		require.Equal(t, results+1, short.results.byAge.Len())
 		require.Equal(t, isCurrent, long.results.byAge.Len() == results+1, "level %d", level)
 	}
 
 	short, long := withWording("short", 12), withWording("a much longer wording", 12)
-	short.Level, long.Level = feature.UnreplicatedTexts, feature.UnreplicatedTexts
+	short.SetLevel(feature.UnreplicatedTexts)
+	long.SetLevel(feature.UnreplicatedTexts)
 	require.Equal(t, snapshotOf(short), snapshotOf(long), "the texts from before the rise count no longer")
 }
 

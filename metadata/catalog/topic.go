@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"chasqui/node/level/feature"
 )
 
 // This file stores SNS topics and their subscriptions as queue records. Their names begin with "~", which SQS does not
@@ -42,8 +40,8 @@ func SubscriptionRecord(topic, id string) string {
 	return topicPrefix + topicPrefix + topic + topicPrefix + id
 }
 
-// The ID of a subscription is a UUID (RFC 9562), and this is the value of its version field, because it is
-// random. Releases before level 8 derived it from the subscription's endpoint, so others can guess those IDs.
+// uuidVersionRandom is the version field of a random UUID (RFC 9562), which is the ID of a subscription. Releases
+// before level 8 derived the ID from the subscription's endpoint, so others can guess those IDs.
 const uuidVersionRandom = 4
 
 // SubscriptionID formats id, which must be random, as the UUID of a new subscription.
@@ -160,10 +158,8 @@ func (c *Catalog) checkTopic(command *Command) *Result {
 		return &Result{Code: NoSuchQueue}
 	}
 
-	// Below feature.RandomSubscriptionIDs the endpoint needs no check. IDs are hashes there, so a second subscription for
-	// the same endpoint gets the name of the existing record.
 	endpoint := command.Patch.Values.PushUrl
-	if c.Level < feature.RandomSubscriptionIDs || endpoint == "" {
+	if c.old.uncheckedEndpoints || endpoint == "" {
 		return nil
 	}
 	others, _ := c.Subscriptions(command.Account, SubscriptionRecord(topic, ""), endpoint, QueuesMax)

@@ -64,7 +64,7 @@ func newCluster(t *testing.T, hosts int, change func(*Config)) *cluster {
 	for i := range hosts {
 		cfg.HostID = cfg.Members[i].ID
 		require.NoError(t, cfg.Validate())
-		m := newMachine()
+		m := newMachine(catalog.New())
 		if cfg.Replication.Supports == level.Supported() { // tests of upgrades name a range, and begin at level 1
 			m.SetLevel(level.Newest)
 		}

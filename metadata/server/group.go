@@ -69,7 +69,7 @@ func newGroup(host node.Host, cfg *Config, machine *machine, replica replica) *g
 // level returns the catalog's level (its protocol version), as applied on this host. The root's level is the level of
 // the whole installation.
 func (g *group) level() (level int) {
-	g.machine.read(func(c *catalog.Catalog) { level = c.Level })
+	g.machine.read(func(c *catalog.Catalog) { level = c.Level() })
 	return level
 }
 

@@ -105,6 +105,19 @@ func TestTheLevelRisesToTheNewestThatAllHostsSupport(t *testing.T) {
 	})
 }
 
+// The first release wrote no level entry, and its commands must get that release's results.
+func TestALogWithoutALevelEntryIsReplayedAtTheFirstLevel(t *testing.T) {
+	register := &catalog.Command{Kind: catalog.KindRegisterCell, Cell: catalog.Cell{
+		ID: "cell-2", InitialSlots: 1, Managers: []replicas.Member{{ID: "d", Address: "d:1"}}}}
+	for _, empty := range []*catalog.Catalog{catalog.New(), catalog.NewShard(1, 4)} {
+		m := newMachine(empty)
+		require.Equal(t, 1, m.catalog.Level())
+		require.Equal(t, 1, m.newEmptyCatalog().Level(), "readers see no later level while a snapshot is installed")
+		result := m.Apply(fakeNow, [][]byte{register.Encode()})[0].(*catalog.Result)
+		require.Equal(t, "there can be more cells once all hosts run this version", result.Detail)
+	}
+}
+
 // TestAReplayedLogIsNotOutgrown has a leader that has just been elected, and knows nothing of its log.
 func TestAReplayedLogIsNotOutgrown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -22,7 +22,12 @@ type machine struct {
 
 var _ replication.StateMachine = (*machine)(nil)
 
-func newMachine() *machine { return &machine{catalog: catalog.New()} }
+// newMachine returns the state machine of an empty catalog. It has the first level, because a Raft log may begin with
+// commands of the first release, which wrote no level entry.
+func newMachine(empty *catalog.Catalog) *machine {
+	empty.SetLevel(catalog.FirstLevel)
+	return &machine{catalog: empty}
+}
 
 // Apply executes committed commands, and returns a *catalog.Result for each. now is the time that the leader wrote into
 // the log entry, in ms since 1970.
@@ -62,7 +67,7 @@ func (m *machine) newEmptyCatalog() *catalog.Catalog {
 func (m *machine) SetLevel(level int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.catalog.Level = level
+	m.catalog.SetLevel(level)
 }
 
 // timeJumpCommand implements replication.Config.OnTimeJump.
@@ -70,7 +75,7 @@ func (m *machine) timeJumpCommand(jumpMs int64) []byte {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	command := catalog.TimeJump(jumpMs)
-	if command == nil || m.catalog.Level < command.Level() {
+	if command == nil || m.catalog.Level() < command.Level() {
 		return nil
 	}
 	return command.Encode()

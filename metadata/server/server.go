@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -63,7 +64,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, groups *rep
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	machine := newMachine()
+	machine := newMachine(catalog.New())
 	raftConfig, err := rootRaftConfig(host, groups, machine, &cfg)
 	if err != nil {
 		return nil, err

@@ -178,7 +178,7 @@ func (s *Server) startShard(number int, members []replicas.Member, slots int) (*
 		return nil, err
 	}
 
-	machine := &machine{catalog: catalog.NewShard(number, slots)}
+	machine := newMachine(catalog.NewShard(number, slots))
 	replica, err := groups.Start(raft, machine)
 	if err != nil {
 		return nil, err

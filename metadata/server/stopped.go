@@ -18,7 +18,7 @@ import (
 // The directory may hold several replicas of the catalog, if an operator has accepted the loss of an earlier one.
 // ReadStopped then reads the most up-to-date replica.
 func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
-	m := newMachine()
+	m := newMachine(catalog.New())
 	reached, err := stopped.Read(latestReplica(stopped), m)
 	return m.catalog, reached, err
 }
@@ -26,7 +26,7 @@ func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.Re
 // SalvageStopped is like ReadStopped, but skips damaged or missing entries, and applies the commands after them. So the
 // IDs and versions in the result may differ from the real ones, and changes that depend on a lost command are missing.
 func SalvageStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
-	m := salvagingMachine{newMachine()}
+	m := salvagingMachine{newMachine(catalog.New())}
 	reached, err := stopped.Read(latestReplica(stopped), m)
 	return m.catalog, reached, err
 }
@@ -35,7 +35,7 @@ func SalvageStopped(stopped *replication.Stopped) (*catalog.Catalog, replication
 // slots is the number of slots in the main catalog. If the directory does not hold that shard, the returned Index is 0.
 func ReadStoppedShard(stopped *replication.Stopped,
 	number, slots int) (*catalog.Catalog, replication.ReplicaProgress, error) {
-	m := &machine{catalog: catalog.NewShard(number, slots)}
+	m := newMachine(catalog.NewShard(number, slots))
 	reached, err := stopped.Read(replicas.GroupOfShard(number), m)
 	return m.catalog, reached, err
 }

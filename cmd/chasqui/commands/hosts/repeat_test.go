@@ -44,7 +44,7 @@ type machines struct {
 
 func newMachines(t *testing.T, voters ...string) *machines {
 	m := &machines{t: t, catalog: catalog.New(), voters: voters, lost: []string{"l"}}
-	m.catalog.Level = level.Newest
+	m.catalog.SetLevel(level.Newest)
 	for _, id := range append(slices.Clone(voters), "e") {
 		role := secure.FounderRoles
 		if id == "e" {
@@ -158,7 +158,7 @@ func (m *machines) status(id string) *metadata.Status {
 			group.Followers = append(group.Followers, replicas.FollowerStatus{ID: voter, Match: 1})
 		}
 	}
-	status := &metadata.Status{AnsweredBy: id, Level: m.catalog.Level,
+	status := &metadata.Status{AnsweredBy: id, Level: m.catalog.Level(),
 		Members: []metadata.MemberStatus{{ID: id, Reachable: true, Group: group}}}
 	for _, h := range m.catalog.Hosts() {
 		status.Backends = append(status.Backends, metadata.BackendStatus{Host: *h,
