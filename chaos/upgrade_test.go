@@ -13,6 +13,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/chaos/stored"
 	"chasqui/node/level"
+	"chasqui/node/localcluster"
 	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
 )
@@ -121,7 +122,10 @@ func TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts(t *testing.T) {
 
 	const down, forgotten = "metadata-3", "backend-3"
 	for _, id := range all {
-		if id != down && id != forgotten {
+		switch {
+		case file.Find(id).Role == localcluster.Frontend:
+			runByHand(t, c, id, "--auth=off")
+		case id != down && id != forgotten:
 			runByHand(t, c, id)
 		}
 	}
