@@ -109,7 +109,7 @@ var withoutCommand = []health.Code{
 	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
 	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
 	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken, health.CopyIncomplete,
-	health.LayoutUnsafe, health.LimitAhead, health.BackupLost, health.BackupSameDisk, health.FilesLost,
+	health.LayoutUnsafe, health.BackupLost, health.BackupSameDisk, health.FilesLost,
 	health.DeliveryMoved, health.HostRestarts, health.LogStalled, health.NameUnresolved, health.ReadsFail,
 	health.TimeAhead, health.ExpiryPostponed,
 	health.DataVolatile, health.MachineShared,

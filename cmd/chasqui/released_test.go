@@ -31,6 +31,8 @@ var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a re
 // users in docs/changelog.md.
 var corrected = map[string]string{
 	"chasqui export -o json: .queues[].left_out string": "it was undocumented, and never printed",
+	"chasqui export -o json: .leaderless_left_out bool": "it was undocumented, and always false",
+	"problem limit-ahead":                               "it was reported only below level 11",
 	"chasqui status -o json: .metadata[].error string":  "it was an undocumented copy of .metadata[].reason",
 }
 

@@ -18,11 +18,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/stored"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
 )
+
+// The first releases with "serve --alone" and with topics have these levels.
+const firstLevelAlone, firstLevelWithTopics = 11, 7
 
 // recordingsDir has a directory for each release, with an archive for each of the recordedCases, and two with all
 // features (releasedfeatures_test.go). The keys in the archives were generated for them, and protect nothing else.
@@ -59,9 +61,9 @@ var recordedCases = []recordedCase{
 	{name: "up-sigint", server: recordedUp, signal: syscall.SIGINT, open: openRecordedCluster, snapshots: true},
 	{name: "up-sigkill", server: recordedUp, signal: syscall.SIGKILL, open: openRecordedCluster},
 	{name: "alone-sigint", server: recordedAlone, signal: syscall.SIGINT, open: openRecordedAlone, snapshots: true,
-		firstLevel: feature.Newcomers},
+		firstLevel: firstLevelAlone},
 	{name: "alone-sigkill", server: recordedAlone, signal: syscall.SIGKILL, open: openRecordedAlone,
-		firstLevel: feature.Newcomers},
+		firstLevel: firstLevelAlone},
 	{name: "backup", server: recordedDev, signal: syscall.SIGINT, open: restoreRecordedBackup, backup: true,
 		firstLevel: firstLevelWithBackups},
 }

@@ -25,7 +25,6 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/chaos/sdk"
 	"chasqui/chaos/stored"
-	"chasqui/node/level/feature"
 	"chasqui/sim/scenario"
 )
 
@@ -103,7 +102,7 @@ func (c recordedCase) record(t *testing.T, release scenario.Release, program, ar
 	}))
 
 	recorded := dataRecording{Commit: release.Commit}
-	if release.Level >= feature.Topics {
+	if release.Level >= firstLevelWithTopics {
 		recorded.Topic = &recordedTopic{Name: "news", Queue: "inbox", Published: "before"}
 		run("queue create inbox")
 		// A new cluster may serve clients before it has raised its level to the one that allows topics.

@@ -120,9 +120,6 @@ const (
 	// CapNear: a queue or an account uses 80 % of its cap. The notice also names the queues and subscriptions that use a
 	// fifth of such an account's cap. It appears and ends like cap-reached.
 	CapNear Code = "cap-near"
-	// LimitAhead: a queue is near a limit that takes effect at the next level. The limit is its share of a disk. The
-	// notice appears when all metadata hosts have the new version. When the level rises, disk-low replaces it.
-	LimitAhead Code = "limit-ahead"
 	// SendsDeduplicated: nearly all sends to a queue or a topic reuse a deduplication ID, and are dropped as duplicates.
 	// That means over 90 % of the sends. The notice appears after ten drops over at least 30 s, or after 50 duplicates of
 	// one message in a row. It ends when messages pass again, or 15 minutes after the last drop.
@@ -295,7 +292,6 @@ const (
 	CategoryFrontend                 // other frontends do the background work of a frontend
 	CategoryLayout                   // copies are too few, or too many are in one data center
 	CategorySetting                  // a setting of a host no longer fits the cluster
-	CategoryUpgrade                  // a limit begins with the next level
 )
 
 // kind has the properties that all problems with one code share.
@@ -451,9 +447,6 @@ var kinds = map[Code]kind{
 	CapNear: {severity: Notice, category: CategoryCap,
 		remedy: "Sends are rejected at the cap. Consume or purge messages, " +
 			"repair or delete a stalled subscription (chasqui topic show), or raise the cap (chasqui account set --help)."},
-	LimitAhead: {severity: Notice, category: CategoryUpgrade,
-		remedy: "Consume or purge messages, or enlarge the disk. To gain time, hold the level: see \"Levels\" in " +
-			"docs/upgrading.md."},
 	SendsDeduplicated: {severity: Notice, category: CategoryDropped,
 		remedy: "Give each message its own MessageDeduplicationId, and reuse an ID only in a retry. " +
 			"With ContentBasedDeduplication, messages with identical bodies need such IDs too."},

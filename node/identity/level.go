@@ -10,7 +10,6 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 )
 
 // levelName is a file with the highest level of the groups of the folder (package level), in decimal digits. It may
@@ -21,6 +20,9 @@ const levelName = "level"
 // levelAgain begins a second line that repeats the level, so that a rotten digit is not taken for a later version.
 // Earlier programs read only the first line.
 const levelAgain = "level "
+
+// repeatedFrom is the first level whose file has the second line. A replay of an old log still records lower levels.
+const repeatedFrom = 10
 
 // WriteLevel notes that the folder holds data of a level, which must be at least that noted before. It is durable on
 // return. Two calls must not overlap.
@@ -59,7 +61,7 @@ func ReplaceLevel(disk node.Disk, level int) error {
 
 func encodeLevel(level int) []byte {
 	content := fmt.Appendf(nil, "%d\n", level)
-	if level >= feature.RepeatedLevel {
+	if level >= repeatedFrom {
 		content = fmt.Appendf(content, "%s%d\n", levelAgain, level)
 	}
 	return content
@@ -67,7 +69,7 @@ func encodeLevel(level int) []byte {
 
 // CompleteLevel adds the second line, if the disk had no room for it before and has room now.
 func CompleteLevel(disk node.Disk, noted int) error {
-	if noted < feature.RepeatedLevel {
+	if noted < repeatedFrom {
 		return nil
 	}
 	text, err := ReadFile(disk, levelName, sizeMax)

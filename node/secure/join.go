@@ -81,7 +81,7 @@ type Admission struct {
 	// Known has all keys if the host is admitted. If the verdict is Undecided, it has at most the pins of the leader.
 	Known Known
 	// Removed may come with NeedsNewKey. It is the number of the data directory with which the host was removed from
-	// the cluster, or 0 (feature.RemovedDirectories). The cluster never accepts that directory again.
+	// the cluster, or 0. The cluster never accepts that directory again.
 	Removed uint64
 }
 

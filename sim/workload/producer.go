@@ -136,9 +136,7 @@ func (p *producer) group(t *thread) string {
 	return fmt.Sprintf("group-%d", group)
 }
 
-// isFull reports whether a response says that the thread's queue has no room in memory. Below feature.Shortages, a full
-// host refuses sends to all queues without a leader. Other queues must be above their own share.
-func (t *thread) isFull(response []byte) bool {
-	return bytes.Contains(response, []byte("memory have reached its limit for this queue")) ||
-		t.queue != nil && t.queue.Leaderless && bytes.Contains(response, []byte("have reached its limit, so sends"))
+// isFull reports whether a response says that the thread's queue has exceeded its share of the memory.
+func isFull(response []byte) bool {
+	return bytes.Contains(response, []byte("memory have reached its limit for this queue"))
 }

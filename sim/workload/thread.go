@@ -106,7 +106,7 @@ func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 		r.code = "out of time"
 	}
 	t.run.requests(&r)
-	t.full = t.isFull(r.body)
+	t.full = isFull(r.body)
 	moves := strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage"
 	if moves && t.client.webhook == nil && !t.exceeds {
 		answered := r.outcome != linearizability.OK && bytes.Contains(r.body, []byte(r.code))

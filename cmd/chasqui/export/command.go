@@ -136,8 +136,8 @@ func tell(c *Command, g *cli.Global, e *exporter) error {
 	if sealed+len(e.damaged) > 0 {
 		incomplete = cli.Reported(cli.ExitFailed)
 	}
-	err := cli.Show(g.Stdout, c.Output, map[string]any{"queues": files, "damaged": e.damaged,
-		"leaderless_left_out": false}, []string{"QUEUE", "MESSAGES", "UP TO", "LAST ENTRY", "FILE"}, rows)
+	err := cli.Show(g.Stdout, c.Output, map[string]any{"queues": files, "damaged": e.damaged},
+		[]string{"QUEUE", "MESSAGES", "UP TO", "LAST ENTRY", "FILE"}, rows)
 	if err != nil || c.Output == "json" {
 		return cmp.Or(err, incomplete)
 	}

@@ -170,8 +170,7 @@ func harmOf(category health.Category) int {
 	switch category {
 	case health.CategoryDropped:
 		return harmLoss
-	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting,
-		health.CategoryUpgrade:
+	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting:
 		return harmNone
 	}
 	return harmOther

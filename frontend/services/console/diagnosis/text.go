@@ -43,7 +43,6 @@ var noticeHeadlines = map[health.Category]string{
 	health.CategoryFrontend: "Deliveries have failed over to another frontend",
 	health.CategoryLayout:   "A single failure can stop the service",
 	health.CategorySetting:  "A setting is out of date",
-	health.CategoryUpgrade:  "A queue may reject sends after the upgrade",
 	health.CategoryIssuer:   "An issuer's tokens cannot be verified",
 	health.CategoryPolicy:   "Some policy rules have no effect",
 }
