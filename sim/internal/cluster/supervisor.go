@@ -209,9 +209,6 @@ const followedJumpMax = 30 * 24 * time.Hour
 // damagedAtStart matches the last output of a host that must end with ExitDamaged, or its restarts would never end.
 var damagedAtStart = regexp.MustCompile(`error="start .*data is damaged or missing`)
 
-// ownPin matches the last output of a host that does not find its own key among the known keys, and asks for a token.
-var ownPin = regexp.MustCompile(`^\S+ \S+ \S+ SHA256:\S+$`)
-
 // exited judges a server that has ended by itself, and reacts as an operator would.
 func (c *Cluster) exited(m *Member, end world.End) {
 	var causes exitcause.Causes
