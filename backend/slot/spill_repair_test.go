@@ -111,6 +111,15 @@ func leaveBehind(t *testing.T, meanwhile func(leader *Slot)) (disks []*memdisk.D
 	leader = leaderOf(t, slots)
 	behind = (leader + 1) % 3
 	fill(t, slots, slots[leader], 400)
+	require.Eventually(t, func() bool { // on a busy machine, the spills are far behind the sends
+		s := slots[behind]
+		spilled := 0
+		for segment := range s.stateSegments().All() {
+			spilled += segment.Messages
+		}
+		return spilled >= 400-s.limits.ResidentMax-s.limits.SegmentMessages
+	}, time.Minute, 10*time.Millisecond)
+	storedSegments(t, slots, slots[behind])
 	require.NoError(t, slots[behind].replica.Snapshot())
 	stop[behind]()
 	meanwhile(slots[leader])
