@@ -57,8 +57,7 @@ type Snapshot interface {
 //	+---------+----------------+---------+------------+-----------+----
 //
 // An entry with count 0 is a read barrier. If its time is the special value digestTime (-1), it also requests a digest:
-// a hash of the state, which the replicas compare (health_digest.go). Older binaries in the same group treat a digest
-// request as a barrier with an old timestamp, and compute no digest.
+// a hash of the state, which the replicas compare (health_digest.go).
 //
 // An entry that raises the level of the group (level.go) has a different format:
 //

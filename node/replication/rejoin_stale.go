@@ -340,7 +340,7 @@ func (r *Replica) isUpButUnfit(ctx context.Context, member MemberName) bool {
 	report := decodeProbeResponse(body)
 	if report == nil {
 		// ErrUnknown means that the probe was sent and got no response, so large packets are lost. In the other cases
-		// the member is down, or runs an older binary that sends no report.
+		// the member is down.
 		return errors.Is(err, rpc.ErrUnknown)
 	}
 
