@@ -108,7 +108,9 @@ func TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts(t *testing.T) {
 	t.Parallel()
 	releases := scenario.Releases()
 	earlier := buildRelease(t, releases[len(releases)-2])
-	c := startClusterOf(t, earlier, "--no-restart")
+	installed := filepath.Join(t.TempDir(), "chasqui")
+	replaceProgram(t, installed, earlier)
+	c := startClusterOf(t, installed, "--no-restart")
 	untilHealthy(t, c)
 	client := newClient(c.Endpoint)
 	messages := stored.Store(t, client)
@@ -119,12 +121,13 @@ func TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts(t *testing.T) {
 		all = append(all, p.ID)
 	}
 	killAndWait(t, c, all...)
+	replaceProgram(t, installed, binary)
 
 	const down, forgotten = "metadata-3", "backend-3"
 	for _, id := range all {
 		switch {
 		case file.Find(id).Role == localcluster.Frontend:
-			runByHand(t, c, id, "--auth=off")
+			runByHand(t, c, id, "--auth=off", "--keyring="+filepath.Join(c.Dir, "keyring"))
 		case id != down && id != forgotten:
 			runByHand(t, c, id)
 		}
