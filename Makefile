@@ -52,15 +52,18 @@ quick: ## run the fast tests, in less than a minute
 COUNTED = 2>&1 | { ok=0; all=$$(echo "$$packages" | wc -l); while IFS= read -r line; do \
 	case "$$line" in "ok  "*|"?   "*) ok=$$((ok + 1)); line="$$line	$$ok of $$all";; esac; printf '%s\n' "$$line"; done; [ $$ok = $$all ]; }
 
+# DRILLED are the packages whose tests run the whole program with package drill, the longest first.
+DRILLED := $(addprefix cmd/chasqui/,commands daemon app status releases export)
+
 # Property tests draw the same cases each time here, and new ones in "make test-all".
 test: export RAPID_SEED ?= 1
 test: build ## test every package, and a cluster of processes that loses a host: several minutes the first time, then less
 	@# The build comes first, because two go commands at the same time would both compile the product.
-	@# The package that waits longest goes on beside the others, which have what it leaves. Then comes the cluster by
+	@# The packages that wait longest go on beside the others, which have what they leave. Then comes the cluster by
 	@# itself, because its test measures how soon it is back; never from the cache, which does not see the binary.
 	@packages=$$(go list ./...); { nice go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 \
-	$$(echo "$$packages" | grep -vx -e chasqui/chaos -e chasqui/cmd/chasqui) & \
-	go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 ./cmd/chasqui; wait; \
+	$$(echo "$$packages" | grep -vx -e chasqui/chaos $(DRILLED:%=-e chasqui/%)) & \
+	go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 $(DRILLED:%=./%); wait; \
 	go test -short -vet=off -timeout $(TIMEOUT) -count=1 -run TestKillsLoseNothing ./chaos; } $(COUNTED)
 
 test-all: ## run the tests that "make test" skips or shortens: simulations, injected bugs, and clusters with larger failures
@@ -71,7 +74,8 @@ test-all: ## run the tests that "make test" skips or shortens: simulations, inje
 
 # The packages with tests that -short leaves out or shortens, or to which "make test" gives a fixed seed.
 shortened:
-	@git grep --untracked -lF -e 'testing.Short()' -e 'nodetest.Browser(' -e 'rapid.Check(' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru
+	@git grep --untracked -lF -e 'testing.Short()' -e 'drill.SkipLong(' -e 'drill.LongBesideOthers(' \
+	-e 'nodetest.Browser(' -e 'rapid.Check(' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru
 
 fmt: ## format all Go files
 	gofmt -w .
@@ -85,7 +89,7 @@ lint: ## gofmt, go vet, staticcheck, and actionlint for the workflows
 
 wasm: ## build and vet for wasip1, the target on which the simulator runs chasqui
 	GOOS=wasip1 GOARCH=wasm go build -gcflags='./...=$(UNOPTIMIZED)' -o /dev/null ./cmd/chasqui
-	GOOS=wasip1 GOARCH=wasm go vet -gcflags='./...=$(UNOPTIMIZED)' ./cmd/chasqui ./cmd/playground
+	GOOS=wasip1 GOARCH=wasm go vet -gcflags='./...=$(UNOPTIMIZED)' ./cmd/chasqui ./cmd/chasqui/app ./cmd/chasqui/releases ./cmd/playground
 
 mac: ## build and vet chasqui and its tests for macOS, without running them
 	GOOS=darwin GOARCH=arm64 go build -gcflags='all=$(UNOPTIMIZED)' -ldflags=-w -o /dev/null ./cmd/chasqui
@@ -158,7 +162,7 @@ lessons: sim-build ## run and record all lessons again, which takes about 25 min
 	go test ./sim/teaching/lessons -update
 
 reference: ## regenerate docs/reference after a change of a command, a flag, an attribute, a metric, a status code or an API error
-	go test -vet=off ./cmd/chasqui ./docs -run TestTheReferenceIsCurrent -update
+	go test -vet=off ./cmd/chasqui/app ./docs -run TestTheReferenceIsCurrent -update
 	go test -vet=off -p 1 ./cmd/chasqui/queuefile ./frontend/services/topics -run TestTheReferenceIsCurrent -update # -p 1: they share a page
 
 docs: playground tour ## write bin/docs: all documents, the lessons, the playground and the tour as pages that open without a server

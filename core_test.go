@@ -116,7 +116,8 @@ func purposeOf(t *testing.T, file string) string {
 		return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(directory+"/", root+"/") })
 	}
 	switch {
-	case strings.HasSuffix(file, "_test.go"), strings.HasSuffix(directory, "test"), under("node/memdisk"):
+	case strings.HasSuffix(file, "_test.go"), strings.HasSuffix(directory, "test"),
+		under("node/memdisk", "cmd/chasqui/drill"):
 		return "tests"
 	case under("sim", "linearizability", "chaos", "examples", "node/virtual"):
 		return "simulator"

@@ -44,7 +44,7 @@ var apart = []struct {
 	},
 	{
 		with:  []string{"cmd/chasqui"},
-		never: []string{"frontend/frontendtest"},
+		never: []string{"frontend/frontendtest", "cmd/chasqui/drill"},
 		why:   "the product links no helpers of tests",
 	},
 	{

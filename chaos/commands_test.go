@@ -87,7 +87,7 @@ type upgrade struct {
 
 // prepare makes the files that commands read.
 func (u *upgrade) prepare() {
-	require.NoError(u.t, os.CopyFS(u.folder, os.DirFS("../cmd/chasqui/testdata")))
+	require.NoError(u.t, os.CopyFS(u.folder, os.DirFS("../cmd/chasqui/commands/testdata")))
 	for name, text := range map[string]string{
 		"key": "export AWS_ACCESS_KEY_ID=chasqui\nexport AWS_SECRET_ACCESS_KEY=chasqui\n", "empty.yaml": "{}",
 		"queues.yaml": "queues:\n  declared: {}\n",

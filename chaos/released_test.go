@@ -23,7 +23,8 @@ import (
 )
 
 // TestWhatReleasesStoredOpens has each released version store messages in all states, ends it, and goes on with this
-// version. TestRecordedDataOfReleasesOpens in cmd/chasqui makes the same checks on recorded data, without a build.
+// version. TestRecordedDataOfReleasesOpens in cmd/chasqui/releases makes the same checks on recorded data, without a
+// build.
 func TestWhatReleasesStoredOpens(t *testing.T) {
 	t.Parallel()
 	failed := t.Failed

@@ -189,5 +189,5 @@
 // Commands, results and other exported types must not have a method that takes a message or a partition, not even an
 // unexported one. The compiler would follow it to the generic sets of a partition, and compile these again in each
 // package that uses the type. Make it a method of the message instead. TestGenericCodeIsCompiledInFewPackages in
-// cmd/chasqui checks this.
+// cmd/chasqui/app checks this.
 package queue

@@ -15,7 +15,7 @@ import (
 )
 
 // Messages says what a server must still have. Its JSON form is part of recordings that are never rewritten
-// (cmd/chasqui/testdata/releases), so a check that is added later must accept a value without the new field.
+// (cmd/chasqui/releases/testdata), so a check that is added later must accept a value without the new field.
 type Messages struct {
 	// Waiting has the bodies of the visible and the delayed messages, by the name of their queue.
 	Waiting map[string][]string `json:"waiting"`

@@ -145,7 +145,7 @@ func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
 }
 
 func TestUnreleasedCodesAreThoseThatTheLastReleaseLacks(t *testing.T) {
-	released, err := os.ReadFile("../../cmd/chasqui/testdata/released.txt")
+	released, err := os.ReadFile("../../cmd/chasqui/releases/testdata/released.txt")
 	require.NoError(t, err)
 	lines := strings.Split(string(released), "\n")
 	lacking := slices.DeleteFunc(Codes(), func(code Code) bool { return slices.Contains(lines, "problem "+string(code)) })

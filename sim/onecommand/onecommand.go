@@ -1,6 +1,6 @@
 // Package onecommand lets a simulated process build the parser of its own command only. A seed starts some 50
 // processes, and the parser of all commands would take a twelfth of its time. The patch one-command of package sim/bugs
-// calls this package, and so do the tests of cmd/chasqui. The product itself does not.
+// calls this package, and so does cmd/chasqui/drill for tests. The product itself does not.
 package onecommand
 
 import (

@@ -52,7 +52,8 @@ func TestApplyingWaitsForTheService(t *testing.T) {
 }
 
 func TestTheQueuesOfSeveralFilesAreCombined(t *testing.T) {
-	dev := parseFlags[DevCommand](t, "--queues=../testdata/queues.yaml", "--queues=../testdata/elasticmq.conf")
+	dev := parseFlags[DevCommand](t, "--queues=../commands/testdata/queues.yaml",
+		"--queues=../commands/testdata/elasticmq.conf")
 	require.NoError(t, dev.readQueues(&cli.Global{Stderr: io.Discard}, &dev.apiFlags))
 	require.Len(t, dev.Queues.file.Queues, 9)
 }

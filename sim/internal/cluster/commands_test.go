@@ -44,7 +44,7 @@ func TestEveryCommandHasACaller(t *testing.T) {
 			}
 		}
 	}
-	all, used := commandsOf(t, "../../../cmd/chasqui", "commandLine"), map[string]bool{}
+	all, used := commandsOf(t, "../../../cmd/chasqui/app", "CommandLine"), map[string]bool{}
 	require.Subset(t, all, []string{"status", "move start", "host drain", "key delete"}, "the table has another form")
 	for _, command := range all {
 		reasons := 0
@@ -80,7 +80,7 @@ func sourcesIn(t *testing.T, folder string) (names []string) {
 }
 
 // commandsOf returns the commands below a type of the command line, without those that run a server. It reads the
-// source, because no test can import a program.
+// source, so that this test need not link the whole product.
 func commandsOf(t *testing.T, program, root string) []string {
 	type declared struct {
 		fields []*ast.Field

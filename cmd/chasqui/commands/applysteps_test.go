@@ -1,0 +1,275 @@
+//go:build unix
+
+package commands_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/drill"
+)
+
+// stepper is a proxy that publishes a message after each request that changes a setting. Each such state may last,
+// because the command may be interrupted there.
+type stepper struct {
+	t     *testing.T
+	proxy http.Handler
+
+	mu sync.Mutex // guards what follows
+	// plain makes it refuse what SNS does not have.
+	plain     bool
+	published []string
+}
+
+var changesSettings = regexp.MustCompile(`(AmazonSQS\.|Action=)(Set|Create|Tag|Untag|Subscribe)`)
+
+func (s *stepper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	body, err := io.ReadAll(r.Body)
+	assert.NoError(s.t, err)
+	if s.plain && (bytes.Contains(body, []byte("ChasquiAttributes")) || bytes.Contains(body, []byte("%24any"))) {
+		http.Error(w, "<ErrorResponse><Error><Code>InvalidParameter</Code><Message>Invalid parameter: AttributeName"+
+			"</Message></Error></ErrorResponse>", http.StatusBadRequest)
+		return
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	if s.proxy.ServeHTTP(w, r); !changesSettings.MatchString(r.Header.Get("X-Amz-Target") + string(body)) {
+		return
+	}
+	message := fmt.Sprintf(`{"b":{"c":"x"},"n":%d}`, len(s.published))
+	s.published = append(s.published, message)
+	assert.NotContains(s.t, drill.RunCommand(s.t, "topic publish orders --attribute a=x "+message), "error")
+	assert.NotContains(s.t, drill.RunCommand(s.t, `topic publish orders --attribute a=z {"b":{"c":"z"}}`), "error")
+}
+
+func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
+	drill.SkipLong(t)
+	if !drill.BesideOthers(t) {
+		return
+	}
+	dev := drill.DevOf(t, "--slots=1", "--auth=on")
+	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
+	defer system.Stop()
+	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
+	t.Setenv("CHASQUI_DATA", dev.Data)
+	key, err := access.ReadKey(new(cli.Global), filepath.Join(dev.Data, "root-key"))
+	require.NoError(t, err)
+	t.Setenv("AWS_ACCESS_KEY_ID", key.ID)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", key.Secret)
+	s := &stepper{t: t, proxy: httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: dev.Listen})}
+	server := httptest.NewServer(s)
+	defer server.Close()
+	// stepped returns what a command has printed, and what was published between its steps.
+	stepped := func(command string, plain bool) (string, []string) {
+		s.mu.Lock()
+		s.plain, s.published = plain, nil
+		s.mu.Unlock()
+		printed := drill.RunCommand(t, command+" --endpoint "+server.URL)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return printed, s.published
+	}
+	apply := func(statement, subscriptions string) string {
+		policy := `{policy: {Statement: {Resource: "*", ` + statement + `}}}`
+		return "queue apply " + drill.WriteConfig(t, "queues: {billing: "+policy+", dead: "+policy+", mail: }\n"+
+			"topics: {orders: {subscriptions: {"+subscriptions+"}}}")
+	}
+	const (
+		receives = `Effect: Allow, Principal: {AWS: "000000000000"}, Action: "sqs:ReceiveMessage"`
+		deletes  = `Effect: Allow, Principal: {AWS: "${AWS::AccountId}"}, Action: "sqs:DeleteMessage"`
+		first    = "billing: {raw: true, deadLetter: dead, filter: {a: [x]}}"
+	)
+	drill.MustRun(t, "topic create orders")
+	_, steps := stepped("queue apply "+drill.WriteConfig(t,
+		`queues: {first: {policy: {Statement: {Resource: "*", `+deletes+`}}}}`), false)
+	assert.Len(t, steps, 1, "the first queue of an account has its policy from the start")
+	drill.MustRun(t, apply(receives, first))
+	for _, command := range []string{
+		apply(receives, first), apply(deletes, first),
+		apply(receives, ""), // the subscription is not in the file
+		apply(deletes, "billing: {raw: true, deadLetter: dead-2, filterBody: {b: {c: [x]}}}"),
+		apply(deletes, first+", mail: {raw: true, filter: {a: [y]}}"),
+	} {
+		printed, published := stepped(command, false)
+		require.NotContains(t, printed, "error")
+		requireBodies(t, "billing", published...)
+		printed, published = stepped(command, false)
+		require.Equal(t, 2, strings.Count(printed, "nothing to change"), printed)
+		require.Empty(t, published, "the second apply has written something")
+	}
+	drill.MustRun(t, "queue set dead Policy=")
+	require.Contains(t,
+		drill.MustRun(t, "queue apply "+drill.WriteConfig(t, "topics: {orders: {subscriptions: {"+first+"}}}")),
+		"changed")
+	require.Contains(t, drill.MustRun(t, "queue show dead"), "sns.amazonaws.com")
+
+	printed, published := stepped(apply(`Effect: Deny, Principal: "*", Action: "sqs:SendMessage"`, first), false)
+	require.Contains(t, printed, "would keep topic orders from sending")
+	require.Empty(t, published)
+
+	for _, plain := range []bool{false, true} {
+		for i, filter := range []string{`--filter-body {"b":{"c":["x"]}}`, `--filter {"a":["x"]}`, `--filter-body {"b":1}`} {
+			printed, published := stepped("topic subscribe orders billing --raw "+filter, plain)
+			require.Equal(t, i == 2, strings.Contains(printed, "error"), printed)
+			drill.MustRun(t, "topic publish orders for-no-filter")
+			requireBodies(t, "billing", published...)
+		}
+	}
+
+	_, published = stepped(apply(deletes, "billing: {raw: true, filter: {a: [y]}}, mail: {raw: true, filter: {a: [x]}}"),
+		false)
+	got := drill.MustRun(t, "msg receive billing -n 10") + drill.MustRun(t, "msg receive mail -n 10")
+	for _, message := range published {
+		require.Contains(t, got, message, "two subscribers have swapped their filters")
+	}
+
+	const none, ofAttribute, ofBody = "filter: {a: [y]}", "filter: {a: [x]}", "filterBody: {b: {c: [x]}}"
+	filters := func(billing, mail string) string {
+		return apply(deletes, "billing: {raw: true, "+billing+"}, mail: {raw: true, "+mail+"}")
+	}
+	drill.MustRun(t, filters(ofAttribute, none))
+	_, published = stepped(filters(none, ofBody), false)
+	got = drill.MustRun(t, "msg receive billing -n 10") + drill.MustRun(t, "msg receive mail -n 10")
+	for _, message := range published {
+		require.Contains(t, got, message, "the subscriber that takes over has changed its scope")
+	}
+	printed, published = stepped(filters(ofBody, none), true)
+	require.Contains(t, printed, "first apply the file without a filter for mail")
+	require.Empty(t, published)
+	drill.MustRun(t, filters(ofBody, "filter: {}"), filters(ofBody, none))
+
+	long := func(first, others string) string { // two of these are too complex for a $or
+		return "filter: {a: [" + first + strings.Repeat(", "+others, 100) + "]}"
+	}
+	for _, command := range []string{
+		filters(none, ofBody), filters(ofBody, none),
+		filters(long("x", "p"), long("y", "q")), filters(long("y", "r"), long("x", "s")),
+	} {
+		printed, published = stepped(command, false)
+		require.NotContains(t, printed, "error")
+		got = drill.MustRun(t, "msg receive billing -n 10") + drill.MustRun(t, "msg receive mail -n 10")
+		require.NotContains(t, got, `"z"`)
+		for _, message := range published {
+			require.Contains(t, got, message, "no $or joins the filters")
+		}
+		require.Contains(t, drill.MustRun(t, command), "topics: nothing to change")
+	}
+
+	_, published = stepped("queue apply "+drill.WriteConfig(t,
+		`queues: {new: {dlq: dead, policy: {Statement: {Resource: "*", `+deletes+`}}}}`), false)
+	require.Len(t, published, 1, "a new queue has its policy from the start")
+	require.Regexp(t, `(?s)sqs:DeleteMessage.*RedrivePolicy`, drill.MustRun(t, "queue show new"))
+
+	drill.MustRun(t, "topic webhook orders --format github")
+	_, published = stepped("topic webhook orders --format github", false)
+	require.Len(t, published, 1, "a request could fail before the new secret is shown")
+	for format, command := range map[string]string{
+		"s3": "topic webhook orders --format s3 --headers X-Kind",
+		"stripe": "queue apply " + drill.WriteConfig(t,
+			"topics: {orders: {chasquiWebhookFormat: stripe, chasquiWebhookSecret: a-secret-from-the-sender}}"),
+	} {
+		for _, plain := range []bool{true, false} {
+			drill.MustRun(t, "topic webhook orders --format github")
+			_, published = stepped(command, plain)
+			require.Equal(t, plain, len(published) > 1, "a secret is never valid in another format")
+			require.Regexp(t, `ChasquiWebhookFormat +`+format, drill.MustRun(t, "topic show orders"))
+		}
+	}
+}
+
+func TestASecondApplyChangesNothing(t *testing.T) {
+	dev := drill.DevOf(t, "--slots=1", "--push-allow=127.0.0.1/32")
+	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
+	defer system.Stop()
+	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
+	t.Setenv("CHASQUI_DATA", dev.Data)
+	apply := "queue apply " + drill.WriteConfig(t, "topics: {news: {displayName: earlier}}") + " " + drill.WriteConfig(t, `
+queues:
+  a: {dlq: {name: 2024, maxReceives: "5"}, receiveRate: 60/m, webhookHeaders: "Date, X-Kind",
+    paused: "False", partitions: 1}
+  b: {redriveAllowPolicy: {redrivePermission: allowAll, sourceQueueArns: []}, kmsDataKeyReusePeriod: 10m, policy: ""}
+  c.fifo: {contentBasedDeduplication: "True", maximumMessageSize: 1.048576e6, maximumDelay: 0, retryDelay: 0}
+  log: {retention: log}
+  group: {log: log, start: 2026-01-31T12:00:00+01:00}
+  latest: {log: log, start: latest}
+topics:
+  news:
+    displayName: later
+    policy: ""
+    fifoTopic: false
+    deliveryPolicy: {http: {defaultHealthyRetryPolicy: {minDelayTarget: 1, maxDelayTarget: 2, numRetries: 3}}}
+    subscriptions:
+      - "arn:aws:sqs:us-east-1:000000000000:a": {raw: "true", filter: {},
+          deadLetter: "arn:aws:sqs:us-east-1:000000000000:b"}
+      - https://user:secret@`+dev.Listen+`/news
+  news.fifo: {fifoTopic: true, contentBasedDeduplication: "True", tags: {team: blue}, subscriptions: [c.fifo]}
+`)
+	drill.MustRun(t, apply)
+	require.Equal(t, "queues: nothing to change, 7 as declared\ntopics: nothing to change, 2 as declared\n",
+		drill.MustRun(t, apply))
+}
+
+func TestTheWebhookOfATopicIsDeclared(t *testing.T) {
+	dev := drill.DevOf(t, "--slots=1")
+	defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
+	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
+	t.Setenv("CHASQUI_DATA", dev.Data)
+	apply := func(secret string) string {
+		return drill.MustRun(t, "queue apply "+drill.WriteConfig(t, `
+queues: {q: }
+topics:
+  open: {chasquiWebhookSecret: "`+secret+`", subscriptions: {q: {raw: true}}}
+  plain: {chasquiWebhookFormat: body}
+  signed: {chasquiWebhookFormat: github, chasquiWebhookHeaders: X-Kind}`))
+	}
+	const first, second = "the-first-of-two-secrets", "the-second-of-two-secrets"
+	require.Regexp(t, `subscriber q .*ChasquiWebhookSecret \*+\n`, apply(first), "the secret comes last, and is hidden")
+	require.Contains(t, apply(first), "topics: nothing to change")
+	address := strings.TrimSpace(drill.MustRun(t, "topic webhook open --secret "+first))
+	apply(second)
+	require.Eventually(t, func() bool {
+		answer, err := http.Post(strings.Replace(address, first, second, 1), "text/plain", strings.NewReader("x"))
+		return err == nil && answer.Body.Close() == nil && answer.StatusCode < http.StatusMultipleChoices
+	}, drill.Patience, drill.Patience/1000)
+	require.Contains(t, apply(""), "topics: 1 changed")
+	require.Contains(t, apply(""), "topics: nothing to change")
+	require.Contains(t, drill.MustRun(t, "topic webhook signed --headers X-Kind -o json"), `"secret"`,
+		"it is for signatures")
+}
+
+func TestAStoredPolicyIsDeclaredAgainWithANotice(t *testing.T) {
+	if !drill.BesideOthers(t) {
+		return
+	}
+	const file = `
+queues:
+  q: {delay: %d, policy: {Statement: {Effect: Deny, Principal: "*", Action: "sqs:PurgeQueue", Resource: "*",
+    Condition: {StringEquals: {"aws:SourceOrgPaths": x}}}}}
+topics:
+  t: {subscriptions: [q]}`
+	dev := drill.DevOf(t, "--slots=1",
+		"--queues="+drill.WriteConfig(t, fmt.Sprintf(file, 1))) // without --auth, any policy is stored
+	drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
+	dev = drill.DevOf(t, "--slots=1", "--auth=on", "--data="+dev.Data,
+		"--queues="+drill.WriteConfig(t, fmt.Sprintf(file, 2)))
+	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
+	system.Stop()
+	require.Contains(t, system.Stdout.String(), "queues: 1 changed\ntopics: nothing to change")
+	require.Contains(t, system.Stderr.String(), "notice: queue q keeps its policy")
+}
