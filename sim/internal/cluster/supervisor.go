@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chasqui/node/exitcause"
+	"chasqui/node/level"
 	"chasqui/sim/bugs"
 	"chasqui/sim/disk"
 	"chasqui/sim/onecommand"
@@ -137,7 +138,7 @@ func (c *Cluster) boot(m *Member) {
 	}
 	env = append(env, c.memoryVariables(m)...)
 	// a cluster of the earlier version gets the later one
-	if before := c.Versions.earlierLevel(); before > 0 && !c.FromBackup {
+	if before := c.Versions.earlierLevel(); before >= level.Supported().Oldest && !c.FromBackup {
 		env = append(env, fmt.Sprintf("CHASQUI_FOUND_LEVEL=%d", before))
 	}
 	if c.Scenario.Yields {
