@@ -26,7 +26,7 @@ import (
 // are clients of the product.
 var open = []string{
 	"node/real", "node/virtual", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "chaos", "examples",
-	"frontend/frontendtest", "frontend/services/servicetest", // only tests import them
+	"frontend/frontendtest", "frontend/services/servicetest", "cmd/chasqui/drill", // only tests import them
 	"cmd/chasqui/examiner", "cmd/chasqui/testrun", // run the tests of users
 	"cmd/chasqui/cpu/cores.go", "cmd/chasqui/cpu/sweep.go", "cmd/chasqui/cpu/heap.go", // tune the Go runtime
 }
