@@ -19,7 +19,8 @@ func (d *Drill) AloneWithBackups(data, flags string) {
 func (d *Drill) GoodBackups(directory string, count int) (found []string) {
 	d.Helper()
 	d.Await(func() error {
-		if found, _ = filepath.Glob(directory + "/*/good"); len(found) != count {
+		found, _ = filepath.Glob(directory + "/*/good")
+		if len(found) != count {
 			return fmt.Errorf("%s has the good backups %v", directory, found)
 		}
 		return nil

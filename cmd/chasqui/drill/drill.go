@@ -399,7 +399,9 @@ func (d *Drill) awaitFindings(check func(map[string]string) error) {
 func (d *Drill) Appears() {
 	d.Helper()
 	d.awaitFindings(func(found map[string]string) error {
-		if d.Advice, d.Ended = found[d.Code], false; d.Advice == "" {
+		d.Advice = found[d.Code]
+		d.Ended = false
+		if d.Advice == "" {
 			return fmt.Errorf("%s does not appear: %v", d.Code, found)
 		}
 		return nil
@@ -426,7 +428,9 @@ func (d *Drill) Ends() {
 	quiet, served := 0, d.Served.Load()
 	d.awaitFindings(func(found map[string]string) error {
 		before := served
-		if quiet, served = quiet+1, d.Served.Load(); found[d.Code] != "" || served == before {
+		quiet++
+		served = d.Served.Load()
+		if found[d.Code] != "" || served == before {
 			quiet = 0
 		}
 		if quiet < 4 {

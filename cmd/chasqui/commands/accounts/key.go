@@ -221,7 +221,7 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 	return key, nil
 }
 
-// withdrawKey deletes a new key whose secret nobody has received, because it would count towards its owner's limit. It
+// withdrawKey deletes a new key whose secret was not delivered, because it would count towards its owner's limit. It
 // returns cause, and what has become of the key.
 func withdrawKey(ctx context.Context, admin *access.Admin, key *access.Key, cause error) error {
 	id := catalog.IdentityID{Account: key.Account, User: key.User, Key: key.ID}

@@ -42,7 +42,7 @@ func decodePassphrase(content []byte) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--passphrase: %w", err)
 	}
-	// Nobody sees this white space, so it does not survive the way through a password manager.
+	// White space around a passphrase is invisible, and password managers often drop it.
 	passphrase := strings.ReplaceAll(strings.TrimSpace(string(text)), "\r\n", "\n")
 	if passphrase == "" {
 		return "", errors.New("--passphrase: the file is empty")
