@@ -94,20 +94,21 @@ func TestShrinkingKeepsTheStayingFaultThatMatters(t *testing.T) {
 func TestShrinkingRemovesTheFeaturesThatDoNotMatter(t *testing.T) {
 	s := scenario.Steady()
 	s.Topology.Consoles, s.Topology.Replacements, s.Losses = 1, scenario.LostHosts, []string{scenario.LossHosts}
-	s.BackupEvery, s.Mishaps = time.Second, []string{scenario.MishapStall, scenario.MishapDamage, scenario.MishapLoss}
+	s.BackupEvery = time.Second
+	s.Incidents = []string{scenario.IncidentStall, scenario.IncidentDamage, scenario.IncidentLoss}
 	s.Views, s.Sleeps, s.Workloads = true, 2, []string{"queue-list"}
 	before := s.Features()
 	k := &shrinker{rule: "a-rule", runsLeft: 100, progress: func(int, int, bool) {}, passed: map[string]bool{},
 		run: func(s *scenario.Scenario) (*outcome.Result, error) {
 			result := &outcome.Result{Scenario: s}
-			if s.Has(scenario.MishapDamage) {
+			if s.Has(scenario.IncidentDamage) {
 				result.Violations = []outcome.Violation{{Rule: "a-rule"}}
 			}
 			return result, nil
 		}}
 	best, err := k.shrink(s)
 	require.NoError(t, err)
-	require.Equal(t, []string{"backups", scenario.MishapDamage}, best.Scenario.Features())
+	require.Equal(t, []string{"backups", scenario.IncidentDamage}, best.Scenario.Features())
 	require.Zero(t, best.Scenario.Topology.Replacements)
 	require.Equal(t, before, s.Features(), "the scenario that was given is as it was")
 }

@@ -64,7 +64,7 @@ var operationRows = []struct {
 	{name: Intake, features: []string{"source", "schedule", "subscription"}},
 	{name: Change, features: []string{"purge", "pause", "seek", "restored-queues", "changed-delay", "receive-rate",
 		"deleted-topic", "deleted-subscriber", "episodes"}},
-	{name: Command, features: []string{"errands", "restored-queues", "apply-command", "move-command"},
+	{name: Command, features: []string{"admin-tasks", "restored-queues", "apply-command", "move-command"},
 		faults: []FaultKind{SlotsAdded, MetadataReplaced}},
 	{name: Upgrade, features: []string{"next-version"}},
 	{name: BackupWrite, features: []string{scheduledBackupsName}},

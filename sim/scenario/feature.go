@@ -139,7 +139,7 @@ func (s *Scenario) validateFeatures() error {
 	if !slices.Equal(ordered, s.Losses) {
 		return fmt.Errorf("scenario: losses is %q: allowed are %q, in this order", s.Losses, known.Losses)
 	}
-	return cmp.Or(validateList("mishaps", s.Mishaps, known.Mishaps),
+	return cmp.Or(validateList("incidents", s.Incidents, known.Incidents),
 		validateList("workloads", s.Workloads, known.Workloads))
 }
 

@@ -82,11 +82,12 @@ var features = []feature{
 	option(func(s *Scenario) *bool { return &s.Mistakes }, feature{
 		name: "mistakes", about: "operators interrupt and retry their commands",
 		stream: "operators", chance: 0.35}),
-	setting(func(s *Scenario) *string { return &s.Errand }, feature{
-		name: "errands", about: "an operator changes an identity, a key, partitions or a virtual IP that is in use",
+	setting(func(s *Scenario) *string { return &s.AdminTask }, feature{
+		name: "admin-tasks", about: "an operator changes an identity, a key, partitions or a virtual IP that is in use",
 		stream: "operators", chance: 0.4,
-		when: func(s *Scenario) bool { return len(s.possibleAdminTasks()) > 0 },
-		draw: func(d *drawer) { d.Errand = oneOf(d, d.possibleAdminTasks()) }, validate: (*Scenario).validateAdminTask}),
+		when:     func(s *Scenario) bool { return len(s.possibleAdminTasks()) > 0 },
+		draw:     func(d *drawer) { d.AdminTask = oneOf(d, d.possibleAdminTasks()) },
+		validate: (*Scenario).validateAdminTask}),
 	option(func(s *Scenario) *bool { return &s.Views }, feature{
 		name: "views", about: "an operator peeks, traces, and reads the web console", chance: 0.3}),
 	option(func(s *Scenario) *bool { return &s.SmallLimits }, feature{
@@ -109,23 +110,23 @@ var features = []feature{
 		chance: 0.12, draw: func(d *drawer) { d.Restarts = oneOf(d, []string{RoleBackend, RoleMetadata}) },
 		validate: (*Scenario).validateRestarts}),
 
-	incident(feature{name: MishapStall, about: "the operator's links stall in the middle of each backup",
+	incident(feature{name: IncidentStall, about: "the operator's links stall in the middle of each backup",
 		chance: 0.5, needs: "backup_every", fits: (*Scenario).hasBackups}),
-	incident(feature{name: MishapCopy, about: "the backup is restored as a copy, which takes over later",
+	incident(feature{name: IncidentCopy, about: "the backup is restored as a copy, which takes over later",
 		chance: 0.25, needs: "backup_every", fits: (*Scenario).hasBackups,
 		when: func(s *Scenario) bool { return s.Workload.Network.NeedsApplication() }}),
-	incident(feature{name: MishapDamage, about: "a file of the backup is damaged, and a good copy is found later",
+	incident(feature{name: IncidentDamage, about: "a file of the backup is damaged, and a good copy is found later",
 		chance: 0.3, needs: "backup_every", fits: (*Scenario).hasBackups}),
-	incident(feature{name: MishapLoss, about: "the operator accepts the loss of the damaged file first",
-		chance: 0.5, needs: MishapDamage, fits: func(s *Scenario) bool { return s.Has(MishapDamage) }}),
-	step("mishaps", (*drawer).retiredKey),
-	incident(feature{name: MishapKeyring, about: "at the end the keyring is lost, and the operator renews it",
+	incident(feature{name: IncidentLoss, about: "the operator accepts the loss of the damaged file first",
+		chance: 0.5, needs: IncidentDamage, fits: func(s *Scenario) bool { return s.Has(IncidentDamage) }}),
+	step("incidents", (*drawer).retiredKey),
+	incident(feature{name: IncidentKeyring, about: "at the end the keyring is lost, and the operator renews it",
 		chance: 0.4, draw: (*drawer).signTopics, fits: (*Scenario).canLoseKeyring,
-		needs: "topology.protected and a network, and cannot come with the errand keyring or faults that stay"}),
-	incident(feature{name: MishapUsed, about: "a client uses the new cluster before the backup is restored",
+		needs: "topology.protected and a network, and cannot come with the admin_task keyring or faults that stay"}),
+	incident(feature{name: IncidentUsed, about: "a client uses the new cluster before the backup is restored",
 		chance: 0.15, needs: "topology.protected and backup_every",
 		fits: func(s *Scenario) bool { return s.Topology.Protected && s.hasBackups() }}),
-	incident(feature{name: MishapCalm, about: "at the end frontends run out of ports, " +
+	incident(feature{name: IncidentCalm, about: "at the end frontends run out of ports, " +
 		"and no message may lose a delivery attempt",
 		chance: 0.4, needs: "an application, and cannot come with faults that stay", fits: (*Scenario).canEndCalmly}),
 

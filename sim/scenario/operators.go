@@ -10,16 +10,16 @@ import (
 	"chasqui/sim/world"
 )
 
-// The administrative tasks that an operator can have, which are the values of Scenario.Errand.
+// The administrative tasks that an operator can have, which are the values of Scenario.AdminTask.
 const (
-	ErrandAccount    = "account"    // an account is imported, disabled, enabled and deleted
-	ErrandUser       = "user"       // the same for a user, who gets a policy and loses it
-	ErrandKey        = "key"        // an access key is disabled, enabled and replaced
-	ErrandRole       = "role"       // a role is made, changed, disabled, enabled and deleted
-	ErrandKeyring    = "keyring"    // the key of the keyring is replaced
-	ErrandRewrap     = "rewrap"     // the key service wraps its data keys anew
-	ErrandPartitions = "partitions" // queues of the network grow and migrate
-	ErrandVIP        = "vip"        // a virtual IP is removed, and added again
+	TaskAccount    = "account"    // an account is imported, disabled, enabled and deleted
+	TaskUser       = "user"       // the same for a user, who gets a policy and loses it
+	TaskKey        = "key"        // an access key is disabled, enabled and replaced
+	TaskRole       = "role"       // a role is made, changed, disabled, enabled and deleted
+	TaskKeyring    = "keyring"    // the key of the keyring is replaced
+	TaskRewrap     = "rewrap"     // the key service wraps its data keys anew
+	TaskPartitions = "partitions" // queues of the network grow and migrate
+	TaskVIP        = "vip"        // a virtual IP is removed, and added again
 )
 
 // floodChance is the share of floods among the seeds in which one disk is full early.
@@ -32,23 +32,24 @@ func (s *Scenario) possibleAdminTasks() (possible []string) {
 		return nil
 	}
 	if t.Protected {
-		possible = append(possible, ErrandAccount, ErrandUser, ErrandKey, ErrandRole, ErrandKeyring)
+		possible = append(possible, TaskAccount, TaskUser, TaskKey, TaskRole, TaskKeyring)
 	}
 	if s.Workload.Network.NeedsKey() {
-		possible = append(possible, ErrandRewrap)
+		possible = append(possible, TaskRewrap)
 	}
 	if len(s.Workload.Network.Nodes) > 0 && t.Cells <= 1 { // the first slots are not always those of an open cell
-		possible = append(possible, ErrandPartitions)
+		possible = append(possible, TaskPartitions)
 	}
 	if t.VIPs > 0 {
-		possible = append(possible, ErrandVIP)
+		possible = append(possible, TaskVIP)
 	}
 	return possible
 }
 
 func (s *Scenario) validateAdminTask() error {
-	if !slices.Contains(s.possibleAdminTasks(), s.Errand) {
-		return fmt.Errorf("scenario: errand is %q: in this cluster it must be one of %q", s.Errand, s.possibleAdminTasks())
+	possible := s.possibleAdminTasks()
+	if !slices.Contains(possible, s.AdminTask) {
+		return fmt.Errorf("scenario: admin_task is %q: in this cluster it must be one of %q", s.AdminTask, possible)
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ var apart = []struct {
 const lacksKnobs = "the durations and limits of a release cannot be reduced"
 
 // ofBackups are features that only runs with backups have.
-var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}
+var ofBackups = []string{IncidentStall, IncidentCopy, IncidentDamage, IncidentLoss, IncidentUsed, "retired-key"}
 
 // needsServe reports whether a feature or a kind of fault belongs to scheduled backups, which only serve makes.
 func needsServe(name string) bool {

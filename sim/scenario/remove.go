@@ -195,7 +195,7 @@ func (s *Scenario) removeVersions() {
 func (s *Scenario) removeSlots() {
 	t, plan := &s.Topology, &s.Workload
 	if len(plan.Queues) > 1 || len(plan.Whole().Nodes) > 1 || len(plan.Episodes) > 0 || t.Migrates() || t.Cells > 1 ||
-		s.Errand == ErrandPartitions || len(s.Losses) > 0 {
+		s.AdminTask == TaskPartitions || len(s.Losses) > 0 {
 		return
 	}
 	s.mergeLeaders(witness.SlotGroup, t.Slots-1, witness.SlotGroup(0))

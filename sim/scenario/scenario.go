@@ -52,8 +52,8 @@ type Scenario struct {
 	BackupEvery time.Duration `json:"backup_every,omitempty"`
 	// BackupSchedule, if not nil, lets the machines make backups by themselves.
 	BackupSchedule *BackupSchedule `json:"backup_schedule,omitempty"`
-	// Mishaps are what happens to the backups, their restoration, the keyring and ports, such as MishapDamage.
-	Mishaps []string `json:"mishaps,omitempty"`
+	// Incidents are what happens to the backups, their restoration, the keyring and ports, such as IncidentDamage.
+	Incidents []string `json:"incidents,omitempty"`
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.
 	Sleeps int `json:"sleeps,omitempty"`
@@ -61,8 +61,8 @@ type Scenario struct {
 	Losses []string `json:"losses,omitempty"`
 	// Mistakes has operators interrupt and repeat the commands that change something.
 	Mistakes bool `json:"mistakes,omitempty"`
-	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
-	Errand string `json:"errand,omitempty"`
+	// AdminTask names some commands that an operator types, such as TaskUser; empty is none.
+	AdminTask string `json:"admin_task,omitempty"`
 	// Views has an operator peek at queues, trace messages, and read metrics of queues and the web console.
 	Views bool `json:"views,omitempty"`
 	// Restarts is RoleBackend or RoleMetadata if an operator stops such hosts in the end, as far as they may stop.

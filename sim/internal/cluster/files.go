@@ -158,7 +158,7 @@ func (f *Files) consoleFiles(p scenario.Host) map[string][]byte {
 	if p == consoles[len(consoles)-1] {
 		maps.Copy(files, f.ForAdmin)
 	}
-	if s.Has(scenario.MishapKeyring) && p == consoles[len(consoles)-1] {
+	if s.Has(scenario.IncidentKeyring) && p == consoles[len(consoles)-1] {
 		files[KeyringName] = f.DrawKeyring(NextKeyring)
 	}
 	return files

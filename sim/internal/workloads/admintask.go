@@ -18,8 +18,8 @@ import (
 	"chasqui/sim/workload"
 )
 
-// In some runs an operator has an administrative task (Scenario.Errand): a few commands that change something that is
-// in use. After each command, the operator waits until the service behaves as the command has reported.
+// In some runs an operator has an administrative task (Scenario.AdminTask): a few commands that change something that
+// is in use. After each command, the operator waits until the service behaves as the command has reported.
 
 // ruleAdminTask: each command of a task succeeds, and has its effect, at the latest taskTime after the clients are
 // done.
@@ -42,28 +42,28 @@ type AdminTask struct {
 
 // Attach puts the files of the task on the console.
 func (e *AdminTask) Attach() {
-	if e.Scenario.Errand != "" {
+	if e.Scenario.AdminTask != "" {
 		maps.Copy(e.Cluster.Files.ForAdmin, e.files())
 	}
 }
 
 // Start begins the task, unless it is the one that must wait for the end.
 func (e *AdminTask) Start() {
-	if e.Scenario.Errand != "" && e.Scenario.Errand != scenario.ErrandVIP {
-		e.start(taskStart + time.Duration(e.World.Stream("errand").Int64N(int64(taskSpread))))
+	if e.Scenario.AdminTask != "" && e.Scenario.AdminTask != scenario.TaskVIP {
+		e.start(taskStart + time.Duration(e.World.Stream("admin-task").Int64N(int64(taskSpread))))
 	}
 }
 
 func (e *AdminTask) start(after time.Duration) {
 	e.waits = "the task has not begun"
-	e.Operator.Go("errand", func() {
+	e.Operator.Go("admin-task", func() {
 		e.Operator.Sleep(after)
 		e.AwaitKey() // the first key makes the account
 		map[string]func(){
-			scenario.ErrandAccount: e.account, scenario.ErrandUser: e.user, scenario.ErrandKey: e.accessKey,
-			scenario.ErrandRole: e.role, scenario.ErrandKeyring: e.keyring, scenario.ErrandRewrap: e.rewrap,
-			scenario.ErrandPartitions: e.partitions, scenario.ErrandVIP: e.vip,
-		}[e.Scenario.Errand]()
+			scenario.TaskAccount: e.account, scenario.TaskUser: e.user, scenario.TaskKey: e.accessKey,
+			scenario.TaskRole: e.role, scenario.TaskKeyring: e.keyring, scenario.TaskRewrap: e.rewrap,
+			scenario.TaskPartitions: e.partitions, scenario.TaskVIP: e.vip,
+		}[e.Scenario.AdminTask]()
 		e.waits = ""
 	})
 }
@@ -83,7 +83,7 @@ type VIPTask struct{ harness.Base }
 
 // CheckIdle does the task if all hosts are back.
 func (w *VIPTask) CheckIdle() error {
-	if w.Scenario.Errand != scenario.ErrandVIP || !w.Clients.Drained() || len(w.Faults.Active) > 0 {
+	if w.Scenario.AdminTask != scenario.TaskVIP || !w.Clients.Drained() || len(w.Faults.Active) > 0 {
 		return nil
 	}
 	e := &AdminTask{Base: w.Base}
@@ -134,9 +134,9 @@ const (
 	accountFile, userFile, policyFile = "account.json", "user.json", "policy.json"
 	passphraseFile                    = "passphrase"
 
-	taskMark              = "ERRAND"
+	taskMark              = "ONDUTY"
 	taskAccount           = "222233334444"
-	taskKeyID, taskSecret = "AKIA" + taskMark + "0123456789", "the/secret+of=the/operator/with/an/errand"
+	taskKeyID, taskSecret = "AKIA" + taskMark + "0123456789", "the/secret+of=the/operator/with/a/new/key"
 	taskPolicy, taskUser  = "list", taskMark + "-program"
 )
 
@@ -165,7 +165,8 @@ const (
 // use returns a function that sends a request with a key, and reports how the service has answered.
 func (e *AdminTask) use(id, secret string) func() string {
 	return func() string {
-		_, err := workload.Call(e.Operator, "errand", cluster.Endpoint, &workload.Key{ID: id, Secret: secret, Unforged: true},
+		key := &workload.Key{ID: id, Secret: secret, Unforged: true}
+		_, err := workload.Call(e.Operator, "admin-task", cluster.Endpoint, key,
 			"ListQueues", struct{}{}, 0)
 		if err == nil {
 			return accepted
@@ -243,7 +244,7 @@ func (e *AdminTask) role() {
 		form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {identity.STSVersion},
 			"DurationSeconds": {"7200"},
 			"RoleArn":         {identity.RolePrefix + taskUser}, "RoleSessionName": {"run"}, "WebIdentityToken": {token}}
-		switch status, body, err := workload.Post(e.Operator, "errand", cluster.Endpoint, form.Encode()); status {
+		switch status, body, err := workload.Post(e.Operator, "admin-task", cluster.Endpoint, form.Encode()); status {
 		case http.StatusOK:
 			return accepted
 		case http.StatusForbidden:
@@ -319,7 +320,7 @@ func (e *AdminTask) rewrap() {
 // partitions moves a partition of a queue of the network, and adds one. The product refuses that for some queues. The
 // ledger judges the messages.
 func (e *AdminTask) partitions() {
-	random, t := e.World.Stream("errand/partitions"), &e.Scenario.Topology
+	random, t := e.World.Stream("admin-task/partitions"), &e.Scenario.Topology
 	queues := slices.DeleteFunc(e.Scenario.Workload.Whole().Nodes, func(n workload.Node) bool {
 		return n.Kind == workload.TopicNode || n.DeletedMs > 0
 	})

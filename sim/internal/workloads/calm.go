@@ -28,7 +28,7 @@ type Calm struct{ harness.Base }
 
 // Finale sends messages while the frontends lack ports, and again after the keys of the sources have changed.
 func (w *Calm) Finale() error {
-	if !w.Scenario.Has(scenario.MishapCalm) || !w.Clients.Drained() || len(w.Result.Violations) > 0 {
+	if !w.Scenario.Has(scenario.IncidentCalm) || !w.Clients.Drained() || len(w.Result.Violations) > 0 {
 		return nil
 	}
 	if err := w.Cluster.Versions.CompleteUpgrade(); err != nil { // so that no host restarts later

@@ -31,7 +31,7 @@ type Renewal struct {
 
 // Finale loses the keyring, renews it, and waits until the network has drained once more.
 func (w *Renewal) Finale() error {
-	if !w.Scenario.Has(scenario.MishapKeyring) || !w.Clients.Drained() || len(w.Result.Violations) > 0 {
+	if !w.Scenario.Has(scenario.IncidentKeyring) || !w.Clients.Drained() || len(w.Result.Violations) > 0 {
 		return nil
 	}
 	switch {

@@ -21,7 +21,7 @@ import (
 // first cluster know. The network goes on, as after a take-over, and the ledger judges it as before.
 //
 // The operator's commands often lose packets, so that their steps reach the hosts at different times. The operator may
-// also interrupt the restore, and repeat it. Scenario.Mishaps has what else happens to the operator.
+// also interrupt the restore, and repeat it. Scenario.Incidents has what else happens to the operator.
 
 const (
 	// backupPatience is how long the operator waits for a backup. Then the command is killed.
@@ -89,7 +89,7 @@ func (w *Backups) Start() {
 			w.Clients.SetOutage(random.Float64() < outageChance)
 			env.Sleep(min(w.Scenario.BackupEvery, outageLead))
 			run := w.runLossy
-			if w.Scenario.Has(scenario.MishapStall) {
+			if w.Scenario.Has(scenario.IncidentStall) {
 				w.prepareStall(env, random)
 				run = w.runStalled
 			}

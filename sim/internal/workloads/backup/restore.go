@@ -20,7 +20,7 @@ import (
 // Finale restores a backup on empty disks, and compares its messages with the history.
 func (w *Backups) Finale() error {
 	// A hunt for other rules saves the time of the restore, and of the finales that would follow it.
-	if w.Scenario.BackupEvery > 0 && !w.Scenario.Has(scenario.MishapKeyring) && !w.Needs(kernel.RuleBackup) &&
+	if w.Scenario.BackupEvery > 0 && !w.Scenario.Has(scenario.IncidentKeyring) && !w.Needs(kernel.RuleBackup) &&
 		!w.Needs(w.LaterRules...) {
 		return harness.ErrEnough
 	}
@@ -55,7 +55,7 @@ func (w *Backups) Finale() error {
 			key = w.Key // programs keep their keys
 		}
 		if takesOver { // a copy has no source, for whose messages new ones would wait
-			w.Clients.Reconnect(key, !w.Scenario.Has(scenario.MishapCopy))
+			w.Clients.Reconnect(key, !w.Scenario.Has(scenario.IncidentCopy))
 		}
 		restoring := true
 		w.deleteDuringRestore(signs, &restoring)
@@ -123,7 +123,7 @@ func (w *Backups) restore(takesOver bool, said *string) {
 	if random.Float64() < interruptedChance {
 		patience = time.Duration(1 + random.Int64N(int64(interruptedWithin+restoreRequests*late)))
 	}
-	passive, again := !takesOver || w.Scenario.Has(scenario.MishapCopy), false
+	passive, again := !takesOver || w.Scenario.Has(scenario.IncidentCopy), false
 	until := func(code int, flags ...string) {
 		w.Clients.SetPassive(passive)
 		for {
@@ -139,8 +139,8 @@ func (w *Backups) restore(takesOver bool, said *string) {
 			}
 		}
 	}
-	if w.Scenario.Has(scenario.MishapDamage) {
-		accepts, repair := w.Scenario.Has(scenario.MishapLoss), w.damageBackup(random)
+	if w.Scenario.Has(scenario.IncidentDamage) {
+		accepts, repair := w.Scenario.Has(scenario.IncidentLoss), w.damageBackup(random)
 		w.Clients.Damaged(accepts)
 		w.checkBackup(cluster.ExitIncomplete)
 		if until(cluster.ExitIncomplete); accepts {
@@ -182,7 +182,7 @@ func (w *Backups) deleteDuringRestore(key *workload.Key, restoring *bool) {
 // and find all queues.
 func (w *Backups) checkBackup(code int) {
 	command := []string{"restore", w.backup.name, "--check", "--output=json"}
-	if w.Scenario.Topology.Protected && w.backup.signed && w.Scenario.Errand != scenario.ErrandKeyring {
+	if w.Scenario.Topology.Protected && w.backup.signed && w.Scenario.AdminTask != scenario.TaskKeyring {
 		w.Cluster.Put(w.Cluster.BackupOperator().Member.Files, cluster.KeyringName,
 			map[string][]byte{cluster.KeyringName: w.Cluster.Files.Keyring()})
 		command = append(command, "--signed-with=/data/"+cluster.KeyringName)

@@ -10,7 +10,8 @@ import (
 )
 
 // A backup pauses all slots, captures them, lets them resume, and reads the catalog. All that takes milliseconds, and
-// so does the way of a message from one slot to another. With scenario.MishapStall both take much longer, so they meet.
+// so does the way of a message from one slot to another. With scenario.IncidentStall both take much longer, so they
+// meet.
 
 const (
 	// stallMax is the longest time for which a link of the operator stalls. A longer one makes the backup start again.

@@ -11,13 +11,13 @@ import (
 	"chasqui/sim/workload"
 )
 
-// With scenario.MishapUsed, a client tries out the new cluster before the restore. It then has a data key of its
+// With scenario.IncidentUsed, a client tries out the new cluster before the restore. It then has a data key of its
 // own, with which the messages of the backup cannot be decrypted. The operator repeats the refused command with
 // --again, and then follows its advice to begin with empty disks.
 
 // restoreIntoUsed judges that a restore which was refused does not succeed when it is repeated.
 func (w *Backups) restoreIntoUsed() error {
-	if !w.Scenario.Has(scenario.MishapUsed) {
+	if !w.Scenario.Has(scenario.IncidentUsed) {
 		return nil
 	}
 	w.Cluster.ReplaceMachines()

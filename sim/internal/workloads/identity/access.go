@@ -48,7 +48,7 @@ func (w *Access) MakeKey(env workload.Env) func() *workload.Key {
 		}
 		env.Sleep(cluster.RetryPause)
 		w.limitQueues(env)
-		if w.Scenario.Errand != scenario.ErrandKeyring { // which ends sessions
+		if w.Scenario.AdminTask != scenario.TaskKeyring { // which ends sessions
 			w.Sessions.makeRole(env)
 		}
 	})

@@ -143,7 +143,7 @@ func (w *Views) readPages(op *linearizability.Operation, round int, last bool, w
 	}
 	if !g.login(g.customer) {
 		// The clock of the frontend may be wrong, and it may have another keyring.
-		if last && w.Scenario.ClockBound() == 0 && w.Scenario.Errand != scenario.ErrandKeyring {
+		if last && w.Scenario.ClockBound() == 0 && w.Scenario.AdminTask != scenario.TaskKeyring {
 			wrong(g.at.Spec.Name + " rejects every login")
 		}
 		return
