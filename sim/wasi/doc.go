@@ -8,7 +8,7 @@
 // The package gives two guarantees. First, a run depends only on the binary, its arguments, its environment and the
 // results from its Machine. wazero's own WASI implementation, which uses the real machine, is not linked in. Second, an
 // instance can be crashed at any system call: by Kill while it is blocked, or by a panic with world.Killed in a method
-// of the Machine. Its memory is freed at once.
+// of the Machine. The next instance can reuse its memory at once, and finds it cleared.
 //
 // The package cannot preempt a program that never blocks. The caller of Resume needs a watchdog for that.
 //

@@ -45,8 +45,9 @@ func NewEngine(ctx context.Context, cacheDir string) (*Engine, error) {
 	return e, nil
 }
 
-// Close releases the engine's resources. All its instances must have ended.
+// Close releases the engine's resources, and the memory that was kept for reuse. All its instances must have ended.
 func (e *Engine) Close(ctx context.Context) error {
+	releaseUnusedMemory()
 	return errors.Join(e.runtime.Close(ctx), e.cache.Close(ctx))
 }
 

@@ -116,11 +116,10 @@ func (p *Program) instantiate(ctx context.Context, allocator *memoryAllocator) (
 		return module, err
 	}
 	// Compile has taken the initial content of memory out of the module, and kept it in p.data. Put it in place now.
-	memory, ok := module.Memory().Read(0, p.data.size)
-	if !ok {
+	if p.data.size > module.Memory().Size() {
 		return nil, errors.Join(errors.New("its data is larger than its memory"), module.Close(ctx))
 	}
-	if err := p.data.place(memory); err != nil {
+	if err := p.data.place(&allocator.memory); err != nil {
 		return nil, errors.Join(fmt.Errorf("place its data: %w", err), module.Close(ctx))
 	}
 	return module, nil

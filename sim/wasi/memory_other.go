@@ -45,6 +45,9 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 // Free leaves the memory to the garbage collector.
 func (m *linearMemory) Free() { m.bytes = nil }
 
+// releaseUnusedMemory does nothing, because Free keeps no memory.
+func releaseUnusedMemory() {}
+
 // initialData is the initial content of the memory of each instance of a program.
 type initialData struct {
 	bytes []byte
@@ -56,7 +59,7 @@ func newInitialData(data []byte) (*initialData, error) {
 }
 
 // place copies the data to the start of an instance's memory.
-func (d *initialData) place(memory []byte) error {
-	copy(memory, d.bytes)
+func (d *initialData) place(m *linearMemory) error {
+	copy(m.bytes, d.bytes)
 	return nil
 }
