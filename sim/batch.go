@@ -10,6 +10,7 @@ import (
 	"chasqui/linearizability"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
+	"chasqui/sim/spills"
 	"chasqui/sim/wasi"
 	"chasqui/sim/workload"
 )
@@ -193,8 +194,16 @@ type Summary struct {
 	Excuses []outcome.ExcuseCount `json:"excuses"`
 	// Aimed counts the faults that were timed to hit a certain operation of the cluster, by operation.
 	Aimed map[scenario.Operation]int `json:"aimed"`
+	// Spills counts the messages that have moved from memory to disk, by cause.
+	Spills map[spills.Cause]SpillTotal `json:"spills"`
 	// PorcupineOperations is how many of the Operations were checked for linearizability by porcupine.
 	PorcupineOperations int `json:"porcupine_operations"`
+}
+
+// SpillTotal counts, for one cause in a batch, the messages that have moved to disk and the seeds in which any have.
+type SpillTotal struct {
+	spills.Count
+	Seeds int `json:"seeds"`
 }
 
 // FaultTotal counts, for one kind of fault in a batch, how often it was injected and how often it had an effect.
@@ -210,6 +219,7 @@ func (s *Summary) add(r *outcome.Result, err error) {
 		s.Verdicts = map[outcome.Verdict]int{}
 		s.RuleSeeds = map[string]int{}
 		s.Aimed = map[scenario.Operation]int{}
+		s.Spills = map[spills.Cause]SpillTotal{}
 	}
 	if err != nil {
 		s.Harness++
@@ -232,6 +242,10 @@ func (s *Summary) add(r *outcome.Result, err error) {
 	}
 	for operation, hits := range r.Aimed {
 		s.Aimed[operation] += hits
+	}
+	for cause, count := range r.Spills {
+		before := s.Spills[cause]
+		s.Spills[cause] = SpillTotal{Count: before.Plus(count), Seeds: before.Seeds + 1}
 	}
 	s.Excuses = r.CountExcuses(s.Excuses)
 	s.Ledger.Add(r.Ledger)

@@ -210,7 +210,7 @@ func TestTheBinaryDoesNotDependOnItsFolder(t *testing.T) {
 	product(t)
 	elsewhere := t.TempDir()
 	for _, folder := range []string{"backend", "cmd", "frontend", "metadata", "node", "sim/selfcheck", "sim/knobs",
-		"sim/onecommand"} {
+		"sim/onecommand", "sim/spills"} {
 		require.NoError(t, os.CopyFS(filepath.Join(elsewhere, folder), os.DirFS(filepath.Join("..", folder))))
 	}
 	for _, name := range []string{"go.mod", "go.sum"} {

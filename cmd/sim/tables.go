@@ -12,6 +12,7 @@ import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
 	"chasqui/sim/scenario"
+	"chasqui/sim/spills"
 )
 
 // printTables prints how often each fault, rule, checker and exception has occurred in a batch: see --details.
@@ -25,6 +26,7 @@ import (
 //   - For an excuse (an exception to a liveness rule), COVERED counts its cases, and EXCUSED those that are known to
 //     have needed it. TIME is the sum of their intervals.
 //   - AIMED FAULTS are the faults that hit a step of the operation.
+//   - SPILLED counts the messages that have moved to disk, and EVICTED the bodies that have moved there alone.
 //   - A starved rule had something to check in fewer than one seed of 50.
 func printTables(w io.Writer, s sim.Summary) error {
 	fmt.Fprintf(w, "\n%d seeds in %v: ", s.Seeds, s.RealTime.Round(time.Second))
@@ -65,6 +67,11 @@ func printTables(w io.Writer, s sim.Summary) error {
 	fmt.Fprintln(table, "\nOPERATION\tAIMED FAULTS")
 	for _, operation := range scenario.Operations() {
 		fmt.Fprintf(table, "%s\t%d\n", operation, s.Aimed[operation])
+	}
+	fmt.Fprintln(table, "\nCAUSE OF SPILLS\tSEEDS\tSPILLED\tEVICTED")
+	for _, cause := range spills.Causes() {
+		total := s.Spills[cause]
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\n", cause, total.Seeds, total.Spilled, total.Evicted)
 	}
 	var starved []string
 	for _, rule := range s.Starved(report.RulesOfSeeds()) {

@@ -11,7 +11,7 @@ import (
 
 // Aids are patches that every program for the simulator is built with. They do nothing unless the environment of the
 // program asks for it: Yields needs YieldsVariable, Failpoints GO_FAILPOINTS, SelfChecks selfcheck.Variable,
-// OneCommand onecommand.Variable, and Knobs a knobs.Knob.
+// OneCommand onecommand.Variable, Knobs a knobs.Knob, and SpillCauses spills.Variable.
 const (
 	Yields         = "raft-yields"
 	YieldsVariable = "RAFT_YIELDS"
@@ -19,10 +19,11 @@ const (
 	SelfChecks     = "self-checks"
 	Knobs          = "knobs"
 	OneCommand     = "one-command"
+	SpillCauses    = "spill-causes"
 )
 
 // Aids returns the names of the aids.
-func Aids() []string { return []string{Yields, Failpoints, SelfChecks, OneCommand, Knobs} }
+func Aids() []string { return []string{Yields, Failpoints, SelfChecks, OneCommand, Knobs, SpillCauses} }
 
 // NextVersion is a patch that makes the next version of the program: with one level more (package node/level), and a
 // result that depends on it.

@@ -25,6 +25,7 @@ const (
 	BackupLease      Knob = "KNOB_BACKUP_LEASE"      // after how long without a renewal a machine takes over the turn
 	BackupRenewal    Knob = "KNOB_BACKUP_RENEWAL"    // how often the holder of the turn renews it
 	BackupWatch      Knob = "KNOB_BACKUP_WATCH"      // how often a machine inspects the backup destination
+	SpillDivisor     Knob = "KNOB_SPILL_DIVISOR"     // divides the thresholds above which messages move to disk
 )
 
 // Set returns the entry of an environment that turns the knob.
@@ -41,3 +42,6 @@ func Value[T ~int | ~int64](k Knob, usual T) T {
 	}
 	return usual
 }
+
+// Divided returns a size divided by the value of a knob, but at least 1. It is for limits that keep their proportions.
+func Divided(k Knob, usual int64) int64 { return max(1, usual/Value(k, int64(1))) }

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/sim/scenario"
+	"chasqui/sim/spills"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
@@ -67,6 +68,8 @@ type Result struct {
 	Excuses []Excuse
 	// Aimed counts the aimed faults that have met a step of their operation.
 	Aimed map[scenario.Operation]int
+	// Spills counts the messages that have moved from memory to disk, by cause.
+	Spills map[spills.Cause]spills.Count
 	// Sought are the rules that a planted mistake is known to break, the most telling one first. A report begins with
 	// them.
 	Sought []string

@@ -60,7 +60,7 @@ var operationRows = []struct {
 	{name: Transfer, features: []string{"dead-letters", "redrive-command", "subscription-redrive"}},
 	{name: Backup, features: []string{"backups"}},
 	{name: Migration, features: []string{"migrations"}, faults: []FaultKind{CellRemoved}},
-	{name: Spill, features: []string{"backlog"}},
+	{name: Spill, features: []string{"backlog", earlySpillName}},
 	{name: Intake, features: []string{"source", "schedule", "subscription"}},
 	{name: Change, features: []string{"purge", "pause", "seek", "restored-queues", "changed-delay", "receive-rate",
 		"deleted-topic", "deleted-subscriber", "episodes"}},

@@ -175,6 +175,7 @@ var features = []feature{
 		needs: "topology.max_memory and a console",
 		fits:  func(s *Scenario) bool { return s.Topology.MaxMemory > 0 && s.Topology.Consoles > 0 }}),
 	sickBacklog(),
+	earlySpill(),
 
 	scheduledBackups(),
 

@@ -114,3 +114,20 @@ func (s *Scenario) removeStoredBodies() {
 		s.Topology.OpenMessages = s.Topology.AmpleOpenMessages()
 	}
 }
+
+const earlySpillName = "early-spill"
+
+// earlySpill lets the product's default trigger move messages to disk, in segments of the default size unless the seed
+// has the feature backlog too. The chance gives it to a third of all seeds.
+func earlySpill() feature {
+	return setting(func(s *Scenario) *int { return &s.Topology.SpillDivisor }, feature{
+		name: earlySpillName, about: "the default thresholds for moving messages to disk are a few KiB",
+		chance: 0.44, turnsKnobs: true, staysSmall: true, isCommon: true,
+		when: func(s *Scenario) bool { return s.Shortage == nil && !s.HasSickBacklog() },
+		// Of the 16 MiB for all waiting messages, 16, 4 or 1 KiB are left. A message takes at least 0.5 KiB.
+		draw: func(d *drawer) { d.Topology.SpillDivisor = oneOf(d, []int{1 << 10, 1 << 12, 1 << 14}) },
+	})
+}
+
+// SpillsEarly reports whether a backlog of a few messages may be on disk, although the hosts have free memory.
+func (t *Topology) SpillsEarly() bool { return t.OpenMessages > 0 || t.SpillDivisor > 0 }

@@ -164,6 +164,7 @@ func (s *Scenario) validateFields() error {
 		{"topology.cells", s.Topology.Cells, 0, 4}, {"topology.snapshot_entries", s.Topology.SnapshotEntries, 0, 1 << 20},
 		{"topology.open_messages", s.Topology.OpenMessages, 0, 1 << 20},
 		{"topology.run_messages", s.Topology.RunMessages, 0, 512}, {"topology.max_memory", s.Topology.MaxMemory, 0, 64},
+		{"topology.spill_divisor", s.Topology.SpillDivisor, 0, 1 << 20},
 		{"topology.trailing_bytes", int(s.Topology.TrailingBytes), 0, 1 << 30},
 		{"topology.cooldown_seconds", s.Topology.CooldownSeconds, 0, 60}, {"sleeps", s.Sleeps, 0, 20},
 	} {
@@ -328,7 +329,7 @@ func (s *Scenario) HistoryOptions(clockBound time.Duration, drained bool) linear
 	for name, q := range options.Queues {
 		// Queues get more partitions when these migrate. And if little of a backlog is open, a message of a free group may be
 		// far behind others.
-		if search := s.Topology.OpenMessages > 0 && strings.HasSuffix(name, ".fifo"); options.Migrates || search {
+		if search := s.Topology.SpillsEarly() && strings.HasSuffix(name, ".fifo"); options.Migrates || search {
 			q.Partitions = max(2, q.Partitions)
 			options.Queues[name] = q
 		}

@@ -67,7 +67,7 @@ func drawSmall(seed uint64) *Scenario {
 		}
 		rows = slices.DeleteFunc(rows, func(f feature) bool { return !f.has(s) })
 		s.Seed = seed
-		if s.reduceTo(rows[:min(2, len(rows))]); len(s.Features()) > smallFeatures {
+		if s.reduceTo(rows[:min(2, len(rows))]); s.countFeatures() > smallFeatures {
 			s.reduceTo(rows[:1])
 		}
 		workload.DrawRates(&s.Workload, random, smallRate)
@@ -84,9 +84,19 @@ func drawCandidate(random *rand.Rand) *Scenario {
 		Backends: 3, Slots: 2})
 }
 
-// rankedFeatures returns the features in a random order. A new row does not change the order of the others.
+// pickableFeatures returns the features that a small seed can pick.
+func pickableFeatures() []feature {
+	return slices.DeleteFunc(allFeatures(), func(f feature) bool { return f.name == "" || f.isCommon })
+}
+
+// countFeatures returns how many of the pickableFeatures a scenario has.
+func (s *Scenario) countFeatures() int {
+	return len(slices.DeleteFunc(pickableFeatures(), func(f feature) bool { return !f.has(s) }))
+}
+
+// rankedFeatures returns the pickableFeatures in a random order. A new row does not change the order of the others.
 func rankedFeatures(seed uint64) []feature {
-	rows, ranks := slices.DeleteFunc(allFeatures(), func(f feature) bool { return f.name == "" }), map[string]uint64{}
+	rows, ranks := pickableFeatures(), map[string]uint64{}
 	for _, f := range rows {
 		ranks[f.name] = world.Stream(seed, "small/"+f.name).Uint64()
 	}

@@ -34,7 +34,7 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 			for _, kind := range s.Kinds() {
 				c.met["fault "+string(kind)] = true
 			}
-			c.features += float64(len(s.Features())) / seeds
+			c.features += float64(s.countFeatures()) / seeds
 			c.hosts += float64(len(slices.DeleteFunc(s.Topology.Hosts(), func(h Host) bool { return !h.Serves() }))) / seeds
 			if IsSmall(seed) && s.FaultyPhase == schedulePhase {
 				continue // aimAtSchedule gives it few faults on purpose, because backups would not succeed otherwise

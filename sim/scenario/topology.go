@@ -84,6 +84,9 @@ type Topology struct {
 	// stored together; 0 is the product's default.
 	OpenMessages int `json:"open_messages,omitempty"`
 	RunMessages  int `json:"run_messages,omitempty"`
+	// SpillDivisor divides the product's thresholds in bytes above which waiting messages move to disk by default. With 0
+	// they stay as they are, and hardly any run reaches them. Releases keep their thresholds.
+	SpillDivisor int `json:"spill_divisor,omitempty"`
 	// MaxMemory is the --max-memory of backend hosts in MiB; 0 is the product's default. Releases keep their default.
 	MaxMemory int `json:"max_memory,omitempty"`
 	// CooldownSeconds is how long the name of a deleted queue cannot be used, and a purged queue not be purged again; 0 is

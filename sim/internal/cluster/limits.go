@@ -30,6 +30,9 @@ func (c *Cluster) knobs() []string {
 		env = append(env, knobs.Heard.Set(int64(len(s.Topology.InCell(scenario.RoleBackend, 0))+1)),
 			knobs.ReleasedKeep.Set(int64(shortKeep)))
 	}
+	if divisor := s.Topology.SpillDivisor; divisor > 0 {
+		env = append(env, knobs.SpillDivisor.Set(int64(divisor)))
+	}
 	if s.BackupSchedule != nil {
 		env = append(env, scheduleKnobs()...)
 	}

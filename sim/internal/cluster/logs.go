@@ -10,6 +10,7 @@ import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/selfcheck"
+	"chasqui/sim/spills"
 	"chasqui/sim/witness"
 )
 
@@ -103,11 +104,27 @@ func (c *Cluster) output(m *Member, p []byte) {
 		if i < 0 {
 			return
 		}
-		if line := string(m.line[:i]); !c.selfChecked(m, line) {
+		if line := string(m.line[:i]); !c.selfChecked(m, line) && !c.countSpill(line) {
 			c.observe(m, line)
 		}
 		m.line = m.line[i+1:]
 	}
+}
+
+// countSpill reports whether a line tells of messages that have moved to disk, and adds them to the result.
+func (c *Cluster) countSpill(line string) bool {
+	cause, count, err := spills.Read(line)
+	if err != nil {
+		c.World.Fail(err)
+	}
+	if cause == "" {
+		return false
+	}
+	if c.Result.Spills == nil {
+		c.Result.Spills = map[spills.Cause]spills.Count{}
+	}
+	c.Result.Spills[cause] = c.Result.Spills[cause].Plus(count)
+	return true
 }
 
 // RuleIndexes: the indexes and counts of a state machine agree with its data.

@@ -14,6 +14,7 @@ import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/selfcheck"
+	"chasqui/sim/spills"
 	"chasqui/sim/wasi"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
@@ -145,7 +146,7 @@ func (c *Cluster) boot(m *Member) {
 		env = append(env, bugs.YieldsVariable+"=1")
 	}
 	if !c.Scenario.Live { // people wait for the playground, and its runs must repeat themselves outside of it
-		env = append(env, selfcheck.Variable+"=1")
+		env = append(env, selfcheck.Variable+"=1", spills.Variable+"=1")
 	}
 	if failpoints := c.Scenario.Failpoints[m.Spec.Name]; failpoints != "" && !c.Healed {
 		c.Injected[scenario.Failpoint]++

@@ -195,7 +195,7 @@ func (w *Views) peek(queue string) {
 	}
 	// A message may go from the disk to the memory between two pages. One of a source may not have been fetched yet.
 	plan := &w.Scenario.Workload
-	if !v.whole || len(shown.Messages) == peekedMax || t.OpenMessages > 0 ||
+	if !v.whole || len(shown.Messages) == peekedMax || t.SpillsEarly() ||
 		slices.ContainsFunc(plan.Queues, func(q workload.Queue) bool { return q.Name == queue && q.LongDelays }) ||
 		v.fetches() {
 		return

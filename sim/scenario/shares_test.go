@@ -1,0 +1,26 @@
+package scenario
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// TestSeedsRunWhatUsersRun checks the share of the seeds of each size that have the features of a usual deployment.
+func TestSeedsRunWhatUsersRun(t *testing.T) {
+	const seeds, tolerance = 400, 0.07
+	wanted := map[string]float64{earlySpillName: 1.0 / 3}
+	for size, first := range map[string]uint64{"large": 1, "small": SmallSeeds + 1} {
+		shares := map[string]float64{}
+		for seed := first; seed < first+seeds; seed++ {
+			for _, name := range slices.Compact(Draw(seed).Features()) {
+				shares[name] += 1.0 / seeds
+			}
+		}
+		for name, share := range wanted {
+			t.Logf("%.0f %% of the %s seeds have %s", 100*shares[name], size, name)
+			assert.InDelta(t, share, shares[name], tolerance, "%s seeds with %s", size, name)
+		}
+	}
+}
