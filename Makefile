@@ -130,11 +130,11 @@ $(RELEASED:%=bin/chasqui-%.wasm): bin/chasqui-%.wasm:
 # SEED runs one seed twice and tells its story. FIRST and FOR say where a batch begins and when it starts no more seeds.
 FIRST ?= 1
 FOR ?= 3m
-# SMALL is the percentage of small seeds. "bin/sim mix" measures which is best.
-SMALL ?= 65
-sim: bin/sim ## simulate a batch of seeds, or one: make sim SEED=7; SMALL=100 for small seeds only; DETAILS=1 for tables
+# SMALL and STORMS are percentages of the seeds. If only one is given, the other seeds are large.
+MIX = $(if $(SMALL)$(STORMS),--small $(or $(SMALL),0) --storms $(or $(STORMS),0),--mixed)
+sim: bin/sim ## simulate a batch of seeds, or one: make sim SEED=7; SMALL=100 or STORMS=100 for one size; DETAILS=1 for tables
 	@bin/sim --versions-from . $(if $(SEED),replay --seed $(SEED),\
-		run --quick-start --first $(FIRST) --for $(FOR) --small $(SMALL) $(if $(filter 1,$(DETAILS)),--details))
+		run --quick-start --first $(FIRST) --for $(FOR) $(MIX) $(if $(filter 1,$(DETAILS)),--details))
 
 # CPU bounds the processor time that is spent on each bug.
 CPU ?= 10m

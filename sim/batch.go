@@ -13,12 +13,13 @@ import (
 	"chasqui/sim/spills"
 	"chasqui/sim/wasi"
 	"chasqui/sim/workload"
+	"chasqui/sim/world"
 )
 
 // This file runs many simulations in parallel, one for each seed, and sums up their results. A seed determines a
-// scenario (topology, workload and faults) and every random choice during its run. By default each seed runs twice, to
-// verify that the simulation is deterministic. A rule is one guarantee that is checked, and it is "applied" each time
-// that a run checks it.
+// scenario (topology, workload and faults) and every random choice during its run. Some seeds run twice, to verify that
+// the simulation is deterministic. A rule is one guarantee that is checked, and it is "applied" each time that a run
+// checks it.
 
 // Batch describes a series of seeds to run.
 type Batch struct {
@@ -30,8 +31,8 @@ type Batch struct {
 	For   time.Duration
 	// Workers is the number of seeds that run in parallel. 0 means 1.
 	Workers int
-	// Once runs each seed only once. Otherwise it runs twice, and both runs must have exactly the same events.
-	Once bool
+	// Repeat says which seeds run twice. Both runs must have exactly the same events.
+	Repeat Repetition
 	// Draw generates the scenario for a seed. nil means scenario.Draw.
 	Draw func(seed uint64) *scenario.Scenario
 	// StopAt ends the batch when that many seeds have failed; 0 means never.
@@ -47,6 +48,30 @@ type Batch struct {
 	skip   func(s *scenario.Scenario) bool // called for each scenario; true skips its seed
 }
 
+// Repetition says which seeds of a batch run a second time.
+type Repetition int
+
+const (
+	// RepeatSome repeats one seed in ten, and each seed that does not pass.
+	RepeatSome Repetition = iota
+	// RepeatAll repeats each seed.
+	RepeatAll
+	// RepeatNone skips the check of determinism.
+	RepeatNone
+)
+
+// repeatedOneIn is the sample of RepeatSome.
+const repeatedOneIn = 10
+
+// repeats reports whether a run is repeated. A hash of the seed picks the sample, because the number itself also
+// decides what some seeds draw.
+func (r Repetition) repeats(first *outcome.Result) bool {
+	if r != RepeatSome {
+		return r == RepeatAll
+	}
+	return first.Verdict() != outcome.Pass || world.Stream(first.Scenario.Seed, "repeat").IntN(repeatedOneIn) == 0
+}
+
 // skippedMax limits how many seeds in a row are skipped. Without it, the search for a kind of scenario that no seed
 // generates would never end.
 const skippedMax = 10_000
@@ -56,19 +81,30 @@ const skippedMax = 10_000
 // It returns the result of the first run, so Result.RealTime covers only that run. If the second run deviates,
 // Result.Difference says where. An error means that the simulator itself failed.
 func RunTwice(s *scenario.Scenario, program *wasi.Program, once bool, options Options) (*outcome.Result, error) {
-	options.Record = !once
+	if once {
+		return RepeatNone.run(s, program, options)
+	}
+	return RepeatAll.run(s, program, options)
+}
+
+// run is like RunTwice, but r decides about the second run.
+func (r Repetition) run(s *scenario.Scenario, program *wasi.Program, options Options) (*outcome.Result, error) {
+	options.Record = r != RepeatNone
 	result, err := Run(s, program, options)
-	if err != nil || once {
-		return result, err
+	if err != nil {
+		return nil, err
 	}
 	records := result.Records
 	result.Records = nil
+	if !r.repeats(result) {
+		return result, nil
+	}
 	repetition := Options{Expect: records, Stuck: options.Stuck, Progress: options.Progress, skipFinalChecks: true}
 	again, err := Run(s, program, repetition)
 	if err != nil {
 		return nil, fmt.Errorf("second run: %w", err)
 	}
-	result.Difference = again.Difference
+	result.Repeated, result.Difference = true, again.Difference
 	return result, nil
 }
 
@@ -91,7 +127,7 @@ func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outc
 				if s == nil {
 					return
 				}
-				result, err := RunTwice(s, program, b.Once, Options{Stuck: b.Stuck, sought: b.sought})
+				result, err := b.Repeat.run(s, program, Options{Stuck: b.Stuck, sought: b.sought})
 				state.finish(position, seedRun{seed: s.Seed, result: result, err: err})
 			}
 		})
@@ -118,7 +154,7 @@ type batchState struct {
 	summary      Summary
 }
 
-// seedRun is the result of RunTwice for one seed.
+// seedRun is the result of one seed.
 type seedRun struct {
 	seed   uint64
 	result *outcome.Result
@@ -188,6 +224,8 @@ type Summary struct {
 	Undecided  int                     `json:"undecided_windows"` // linearizability searches that hit their limit
 	Virtual    time.Duration           `json:"virtual_ns"`        // simulated time
 	RealTime   time.Duration           `json:"real_ns"`
+	// Repeated counts the seeds that ran twice.
+	Repeated int `json:"repeated"`
 	// RuleSeeds counts, for each rule, the seeds in which it was applied at least once.
 	RuleSeeds map[string]int `json:"rule_seeds"`
 	// Excuses counts the cases in which a liveness rule was relaxed, for example because of a fault.
@@ -226,6 +264,9 @@ func (s *Summary) add(r *outcome.Result, err error) {
 		return
 	}
 	s.Verdicts[r.Verdict()]++
+	if r.Repeated {
+		s.Repeated++
+	}
 	s.Operations += len(r.History)
 	s.PorcupineOperations += r.PorcupineOperations
 	s.Undecided += r.Undecided

@@ -72,3 +72,18 @@ func TestABatchNamesStarvedRulesAndFailsAboveTwoPercentInconclusive(t *testing.T
 	require.Zero(t, s.failures())
 	require.Equal(t, []string{"absent", "idle", "rare"}, s.Starved([]string{"absent", "common", "idle", "rare"}))
 }
+
+func TestABatchRepeatsOneSeedInTenAndEachFailure(t *testing.T) {
+	repeated := 0
+	for seed := range uint64(1000) {
+		result := &outcome.Result{Scenario: &scenario.Scenario{Seed: seed}}
+		if RepeatSome.repeats(result) {
+			repeated++
+		}
+		require.True(t, RepeatAll.repeats(result))
+		result.Violations = []outcome.Violation{{Rule: "lost"}}
+		require.True(t, RepeatSome.repeats(result))
+		require.False(t, RepeatNone.repeats(result))
+	}
+	require.InDelta(t, 100, repeated, 25)
+}

@@ -36,11 +36,11 @@
 // Reading order: scenario/scenario.go, phases.go, internal/harness, internal/workloads/table.go, and then any workload.
 // The package comments of internal/workloads and internal/faults say how to add a workload, a checker or a fault.
 //
-// Events happen one at a time, and each is added to a hash chain. Each seed runs twice to check determinism, and the
-// first event that differs is an error.
+// Events happen one at a time, and each is added to a hash chain. To check determinism, a replay runs twice, and so
+// do one seed in ten of a batch and each failing seed. The first event that differs is an error.
 //
-// In a CPU profile of small seeds, nine tenths of the time go to the hosts: chasqui itself, its Go runtime, and the
-// page faults of their memory. The clients, the network, the disks and all checkers share the rest.
+// In a CPU profile of small seeds, nine tenths of the time go to the hosts: chasqui itself and its Go runtime. The
+// clients, the network, the disks and all checkers share the rest.
 //
 // Rejected alternatives:
 //   - One WebAssembly instance for all hosts: hosts could not crash alone or have clocks of their own.

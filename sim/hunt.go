@@ -57,7 +57,8 @@ func (h *Hunt) Run(program *wasi.Program) (*Catch, error) {
 	started := real.ProcessorTime()
 	var simulatorErr error
 	stop := false
-	batch := Batch{First: h.First, Seeds: h.SeedsMax, Workers: h.Workers, Draw: h.Draw, Once: true, Stuck: h.Stuck}
+	batch := Batch{First: h.First, Seeds: h.SeedsMax, Workers: h.Workers, Draw: h.Draw, Stuck: h.Stuck}
+	batch.Repeat = RepeatNone
 	batch.sought = h.Rules
 	batch.stop = func() bool { return stop }
 	batch.skip = h.PassesOver

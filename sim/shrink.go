@@ -21,9 +21,9 @@ import (
 // run. It returns nil if s itself does not violate the rule. It makes at most runsMax runs. After each one, it calls
 // progress with the number of the run, its number of faults, and whether it failed.
 //
-// It first removes the faults that came after the violation, and then other faults by delta debugging (Zeller and
-// Hildebrandt 2002). Next it shortens the phase with faults, which speeds up all further runs. Then it removes
-// features, queues and client threads.
+// It first removes the faults that came after the violation, then whole rounds of a storm, and then other faults by
+// delta debugging (Zeller and Hildebrandt 2002). Next it shortens the phase with faults, which speeds up all further
+// runs. Then it removes features, queues and client threads.
 //
 // Spare cores speculatively run the scenarios that will probably be needed next. A wrong guess does not count as a run,
 // so the result and the calls of progress do not depend on the number of cores.
@@ -52,7 +52,7 @@ func (k *shrinker) shrink(s *scenario.Scenario) (*outcome.Result, error) {
 		return nil, err
 	}
 	steps := []func() error{
-		k.removeLateFaults, k.removeFaults, k.shortenPhase, k.removeFeatures, k.removeLivenessFaults,
+		k.removeLateFaults, k.removeRounds, k.removeFaults, k.shortenPhase, k.removeFeatures, k.removeLivenessFaults,
 		k.removeQueues, k.removeThreads,
 		// These run again, because the other removals may have made more features and faults unnecessary.
 		k.removeFeatures, k.removeFaults, k.shortenPhase,
@@ -215,6 +215,8 @@ func (k *shrinker) shortenPhase() error {
 
 // removeFeatures removes one feature after another, such as backups or webhooks.
 func (k *shrinker) removeFeatures() error { return k.try(scenario.Removals()...) }
+
+func (k *shrinker) removeRounds() error { return k.try(k.best.Scenario.RoundRemovals()...) }
 
 func (k *shrinker) removeQueues() error { return k.try(k.best.Scenario.QueueRemovals()...) }
 

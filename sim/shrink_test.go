@@ -165,3 +165,28 @@ func TestMoreCoresShrinkFasterToTheSameResult(t *testing.T) {
 		})
 	}
 }
+
+func TestShrinkingRemovesWholeRoundsOfAStormFirst(t *testing.T) {
+	s := scenario.Steady()
+	s.Seed, s.FaultyPhase = scenario.StormSeeds, 53*time.Second
+	for i := range 50 {
+		s.Faults = append(s.Faults, scenario.Fault{At: time.Duration(3+i) * time.Second, Kind: scenario.Lag,
+			On: []string{"backend-1"}, Arg: int64(i + 1)})
+	}
+	const needed = 25 // in the middle of the third round
+	var faults []int
+	k := &shrinker{rule: "a-rule", runsLeft: 100, passed: map[string]bool{},
+		progress: func(_, count int, _ bool) { faults = append(faults, count) },
+		run: func(s *scenario.Scenario) (*outcome.Result, error) {
+			result := &outcome.Result{Scenario: s}
+			if slices.ContainsFunc(s.Faults, func(f scenario.Fault) bool { return f.Arg == needed }) {
+				result.Violations = []outcome.Violation{{Rule: "a-rule"}}
+			}
+			return result, nil
+		}}
+	best, err := k.shrink(s)
+	require.NoError(t, err)
+	require.Equal(t, []int{50, 40, 30, 30, 20}, faults[:5])
+	require.Len(t, best.Scenario.Faults, 1)
+	require.Equal(t, 7*time.Second, best.Scenario.Faults[0].At, "two rounds earlier")
+}

@@ -306,8 +306,8 @@ func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
 // runSeeds hunts a bug that a program has.
 func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err error) {
 	hunt := sim.Hunt{Rules: bug.Rules(), First: c.First, CPU: c.CPU, Workers: c.Workers, Stuck: stuck}
-	if bug.Small && c.First < scenario.SmallSeeds {
-		hunt.First += scenario.SmallSeeds
+	if bug.Seeds != "" && c.First < scenario.SmallSeeds {
+		hunt.First = scenario.Size(bug.Seeds).Seed(c.First)
 	}
 	if !c.EverySeed {
 		hunt.Needs, hunt.Features = bug.Needs, bug.Features

@@ -167,7 +167,7 @@ func (c *lessonCommand) count(cli *commands, lesson *lessons.Lesson) error {
 	count := func(side *lessons.Side, shows func(*outcome.Result) bool) error {
 		draw := func(seed uint64) *scenario.Scenario { return sceneOf(lesson, side, seed) }
 		shown, failed := 0, error(nil)
-		batch := sim.Batch{First: 1, Seeds: c.Count, Workers: 2, Draw: draw, Once: true, Stuck: stuck}
+		batch := sim.Batch{First: 1, Seeds: c.Count, Workers: 2, Draw: draw, Repeat: sim.RepeatNone, Stuck: stuck}
 		batch.Run(program.Program, func(_ uint64, result *outcome.Result, err error) {
 			if err != nil {
 				failed = err

@@ -25,7 +25,7 @@ type commands struct {
 	progress     *progress
 
 	Lesson  lessonCommand  `cmd:"" help:"Show what goes wrong in distributed systems, one failure at a time."`
-	Run     runCommand     `cmd:"" help:"Run a batch of seeds, each twice, and save the failures."`
+	Run     runCommand     `cmd:"" help:"Run a batch of seeds, and save the failures."`
 	Replay  replayCommand  `cmd:"" help:"Run one seed or scenario, and print its measurements and its report."`
 	Compare compareCommand `cmd:"" help:"Run two scenarios, and show their measurements side by side."`
 	Shrink  shrinkCommand  `cmd:"" help:"Find the smallest scenario that violates the same rule."`
@@ -34,7 +34,7 @@ type commands struct {
 	Reach   reachCommand   `cmd:"" help:"Measure the code coverage of random seeds."`
 	Explain explainCommand `cmd:"" help:"Print the report of a saved failure, or list the scenarios, faults and features."`
 	Bench   benchCommand   `cmd:"" help:"Measure the speed of the simulator."`
-	Mix     mixCommand     `cmd:"" help:"Measure which mix of small and large seeds finds the most injected bugs."`
+	Mix     mixCommand     `cmd:"" help:"Measure how much CPU time a mix of seeds needs to find injected bugs."`
 	Choices choicesCommand `cmd:"" help:"Measure the alternatives of each choice in the system design interview."`
 	Review  reviewCommand  `cmd:"" help:"Measure the answers to the design review checklist."`
 	Growth  growthCommand  `cmd:"" help:"Measure how throughput scales with the number of backend hosts."`

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"chasqui/sim/reach"
+	"chasqui/sim/scenario"
 )
 
 // reachName is the program that marks what it runs, beside this program.
@@ -15,7 +16,7 @@ const reachName = "chasqui-reach.wasm"
 type reachCommand struct {
 	Chosen  []uint64 `arg:"" optional:"" name:"seed" help:"Run these seeds instead of a range that starts at --first."`
 	First   uint64   `help:"First seed of the range." default:"1"`
-	Seeds   int      `help:"Number of seeds. With --add it may be 0." default:"50"`
+	Seeds   int      `help:"Number of seeds of each size. With --add it may be 0." default:"50"`
 	Add     bool     `help:"Add to the coverage profile of earlier runs. The code must not have changed since."`
 	Workers int      `help:"Number of seeds that run in parallel." default:"2"`
 	Out     string   `help:"Directory for the coverage profile and the HTML report." default:"bin/reach"`
@@ -34,6 +35,23 @@ Examples:
     sim reach --seeds 100
     sim reach 7 20 76
     sim reach --first 101 --seeds 200 --add`
+}
+
+// seeds returns the seeds to run. A range has each of its numbers in all sizes, unless --first names a size.
+func (c *reachCommand) seeds() (seeds []uint64) {
+	if len(c.Chosen) > 0 {
+		return c.Chosen
+	}
+	for i := range uint64(c.Seeds) {
+		if c.First >= scenario.SmallSeeds {
+			seeds = append(seeds, c.First+i)
+			continue
+		}
+		for _, size := range scenario.Sizes() {
+			seeds = append(seeds, size.Seed(c.First+i))
+		}
+	}
+	return seeds
 }
 
 // Run measures what seeds run.
@@ -74,7 +92,8 @@ func (c *reachCommand) Run(cli *commands) error {
 		}
 		defer stop()
 		program.Ended = profile.Collect
-		run := runCommand{Chosen: c.Chosen, First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep,
+		seeds := c.seeds()
+		run := runCommand{Chosen: seeds, First: c.First, Seeds: len(seeds), Workers: c.Workers, Once: true, Keep: c.Keep,
 			Output: "text", Details: true, progress: cli.progress}
 		run.replay = func(seed uint64) string { return marked.replayOf("", seed, "") }
 		run.judged = func(seed uint64) error { profile.AddSeed(seed); return profile.Save(file) }

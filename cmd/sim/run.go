@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,9 +16,11 @@ import (
 )
 
 type runCommand struct {
-	Chosen   []uint64      `arg:"" optional:"" name:"seed" help:"Run these seeds, without a time limit, instead of a range that starts at --first."`
+	Chosen   []uint64      `arg:"" optional:"" name:"seed" help:"Run these seeds twice each, without a time limit, instead of a range that starts at --first."`
 	First    uint64        `help:"First seed of the range." default:"1"`
 	Small    int           `help:"Percentage of small seeds. Their numbers start at 1000000000000000 + the first seed." placeholder:"PERCENT"`
+	Storms   int           `help:"Percentage of storms. Their numbers start at 2000000000000000 + the first seed." placeholder:"PERCENT"`
+	Mixed    bool          `help:"Use the percentages of storms and small seeds that make sim uses."`
 	Scenario string        `help:"Run this scenario (see: sim explain) with each seed, instead of a random scenario." placeholder:"NAME"`
 	Seeds    int           `help:"Number of seeds, or 0 for as many as the time allows." default:"0"`
 	For      time.Duration `help:"Time after which no new seed starts, or 0 for no limit." default:"3m"`
@@ -42,9 +45,12 @@ func (*runCommand) Help() string {
 A failure leaves a directory with story.md, timeline.html, porcupine.html, history.jsonl, config.json and replay.sh. If
 --for ends a batch before it has run all --seeds, a line names the seeds that were skipped.
 
+To check determinism, one seed in ten and each failing seed run a second time.
+
 Examples:
 
     sim run --seeds 20
+    sim run --mixed
     sim run --small 100 --once
     sim run 7 20 76 --details
     sim run --for 8h --first 1000000 --once
@@ -62,12 +68,8 @@ func (c *runCommand) Run(cli *commands) error {
 	if c.Seeds < 0 || c.For < 0 || c.StopAt < 0 || c.Workers < 1 {
 		return &exitError{exitUsage, "--seeds, --for and --stop-at must be at least 0, and --workers at least 1"}
 	}
-	if c.Small < 0 || c.Small > 100 {
-		return &exitError{exitUsage, "--small must be from 0 to 100"}
-	}
-	if c.Small > 0 && (len(c.Chosen) > 0 || c.Scenario != "" || c.First >= scenario.SmallSeeds) {
-		return &exitError{exitUsage, "--small cannot be combined with a list of seeds, --scenario, " +
-			"or a --first of more than 15 digits"}
+	if err := c.validateMix(); err != nil {
+		return &exitError{exitUsage, err.Error()}
 	}
 	if c.Seeds == 0 && c.For == 0 {
 		return &exitError{exitUsage, "give --seeds or --for, so that the batch ends"}
@@ -80,6 +82,37 @@ func (c *runCommand) Run(cli *commands) error {
 	c.replay = func(seed uint64) string { return cli.replayOf(c.Scenario, seed, "") }
 	c.progress = cli.progress
 	return c.batch(program)
+}
+
+// mix returns the mix that the flags name. Without any, all seeds count from --first.
+func (c *runCommand) mix() scenario.Mix {
+	if c.Mixed {
+		return scenario.DefaultMix()
+	}
+	return scenario.Mix{Storms: c.Storms, Small: c.Small}
+}
+
+func (c *runCommand) validateMix() error {
+	if c.Mixed && (c.Small != 0 || c.Storms != 0) {
+		return errors.New("give either --mixed or --small and --storms, but not both")
+	}
+	hasSizes := len(c.Chosen) == 0 && c.Scenario == "" && c.First < scenario.SmallSeeds
+	if c.mix() != (scenario.Mix{}) && !hasSizes {
+		return errors.New("--small, --storms and --mixed cannot be combined with a list of seeds, --scenario, " +
+			"or a --first of more than 15 digits")
+	}
+	return c.mix().Validate()
+}
+
+// repetition returns which seeds run twice.
+func (c *runCommand) repetition() sim.Repetition {
+	switch {
+	case c.Once:
+		return sim.RepeatNone
+	case len(c.Chosen) > 0:
+		return sim.RepeatAll
+	}
+	return sim.RepeatSome
 }
 
 // batch runs the seeds with a program, and prints what they show.
@@ -96,7 +129,7 @@ func (c *runCommand) batch(program *loaded) error {
 		return c.QuickStart && (!hasResult || time.Since(started) < quickStartTime)
 	}
 	running := map[uint64]func(){} // what ends the progress messages of a seed
-	batch := sim.Batch{Seeds: c.Seeds, For: c.For, Workers: c.Workers, Once: c.Once, StopAt: c.StopAt,
+	batch := sim.Batch{Seeds: c.Seeds, For: c.For, Workers: c.Workers, Repeat: c.repetition(), StopAt: c.StopAt,
 		Unordered: c.QuickStart, Stuck: stuck}
 	batch.Draw = func(uint64) *scenario.Scenario {
 		s := order.next()
@@ -137,7 +170,7 @@ func (c *runCommand) order() (*seedOrder, error) {
 		if len(c.Chosen) > 0 {
 			return c.Chosen[place]
 		}
-		return scenario.MixedSeed(c.First, c.Small, place)
+		return c.mix().Seed(c.First, place)
 	}
 	if c.Scenario == "" {
 		return order, nil
@@ -154,14 +187,13 @@ func (c *runCommand) printHeader(program *loaded) {
 	if c.Output != "text" {
 		return
 	}
-	times := "twice"
-	if c.Once {
-		times = "once"
-	}
+	times := map[sim.Repetition]string{
+		sim.RepeatNone: "once each", sim.RepeatSome: "one in ten twice", sim.RepeatAll: "twice each",
+	}[c.repetition()]
 	if c.Details {
-		fmt.Printf("binary %s, seeds from %d, %d workers, %s each\n", program.hash, c.First, c.Workers, times)
+		fmt.Printf("binary %s, seeds from %d, %d workers, %s\n", program.hash, c.First, c.Workers, times)
 	} else {
-		fmt.Printf("Each seed simulates a cluster, injects faults, and checks what the clients saw. It runs %s.\n", times)
+		fmt.Println("Each seed simulates a cluster, injects faults, and checks what the clients saw.")
 	}
 	c.progress.printed()
 }
@@ -185,7 +217,7 @@ func (c *runCommand) printEnd(summary *sim.Summary, seen *tally, order *seedOrde
 	}
 	text := replayHint(seen.replay)
 	if !c.Details {
-		text = summaryText(summary, c.Once) + text
+		text = summaryText(summary) + text
 	}
 	_, err := io.WriteString(os.Stdout, text)
 	return err

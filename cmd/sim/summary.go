@@ -65,8 +65,8 @@ func counted(number int, noun string) string {
 	return fmt.Sprintf("%d %ss", number, noun)
 }
 
-// summaryText returns the short summary of a batch. once says that the seeds were not repeated.
-func summaryText(s *sim.Summary, once bool) string {
+// summaryText returns the short summary of a batch.
+func summaryText(s *sim.Summary) string {
 	var text strings.Builder
 	row := func(label, format string, arguments ...any) {
 		fmt.Fprintf(&text, "  %-12s %s\n", label, fmt.Sprintf(format, arguments...))
@@ -88,11 +88,11 @@ func summaryText(s *sim.Summary, once bool) string {
 	row("porcupine", "checked %d client operations for linearizability, in %d searches of which %d hit their limit",
 		s.PorcupineOperations, s.Checked(linearizability.UndecidedWindows), s.Undecided)
 	row("checkers", "applied %d rules to %d client operations and to the state of the hosts", rules, s.Operations)
-	if once {
+	if s.Repeated == 0 {
 		row("determinism", "not checked: each seed ran once")
 	} else {
-		repeated := s.Seeds - s.Harness - s.Verdicts[outcome.Nondeterminism]
-		row("determinism", "%d of %d seeds ran twice with identical events", repeated, s.Seeds)
+		identical := s.Repeated - s.Verdicts[outcome.Nondeterminism]
+		row("determinism", "%d of %d seeds ran twice, %d of them with identical events", s.Repeated, s.Seeds, identical)
 	}
 	text.WriteString("For tables of all faults and rules, use make sim DETAILS=1 or bin/sim run --details.\n")
 	return text.String()

@@ -45,17 +45,18 @@ func TestTheSummaryIsShortAndEndsWithTheReplayOfTheFirstFailure(t *testing.T) {
 		Operations: 900, PorcupineOperations: 700, Events: 5000, Virtual: 5 * time.Minute, RealTime: time.Minute,
 		Faults: []sim.FaultTotal{{Kind: scenario.Power, Injected: 4}, {Kind: scenario.Cut, Happened: 1}},
 		Rules:  []outcome.RuleCount{{Rule: "idle"}, {Rule: "lost", Number: 9}, {Rule: "undecided-windows", Number: 8}}}
+	require.Contains(t, summaryText(summary), "determinism  not checked")
+	summary.Repeated = 2
 	require.Equal(t, `
 3 seeds in 1m0s, or 180 per hour: 1 passed, 2 failed
   simulated    5m0s of cluster time, 5000 events
   injected     4 faults (power loss)
   porcupine    checked 700 client operations for linearizability, in 8 searches of which 0 hit their limit
   checkers     applied 2 rules to 900 client operations and to the state of the hosts
-  determinism  3 of 3 seeds ran twice with identical events
+  determinism  2 of 3 seeds ran twice, 2 of them with identical events
 For tables of all faults and rules, use make sim DETAILS=1 or bin/sim run --details.
 To replay a seed and read its report: make sim SEED=2
-`, summaryText(summary, false)+replayHint(seen.replay))
-	require.Contains(t, summaryText(summary, true), "determinism  not checked")
+`, summaryText(summary)+replayHint(seen.replay))
 	require.Equal(t, &exitError{code: exitSafety}, seen.exit(summary))
 }
 

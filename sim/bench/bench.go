@@ -144,12 +144,12 @@ func (m *measures) round(round int) error {
 // seeds runs drawn seeds, once each and then twice each.
 func (m *measures) seeds() error {
 	for _, kind := range []struct {
-		once bool
-		name string
-		rate *float64
-	}{{true, "once", &m.figures.OncePerHour}, {false, "twice", &m.figures.TwicePerHour}} {
+		repeat sim.Repetition
+		name   string
+		rate   *float64
+	}{{sim.RepeatNone, "once", &m.figures.OncePerHour}, {sim.RepeatAll, "twice", &m.figures.TwicePerHour}} {
 		before := now()
-		batch := sim.Batch{First: m.FirstSeed, Seeds: m.Options.Seeds, Workers: 1, Once: kind.once}
+		batch := sim.Batch{First: m.FirstSeed, Seeds: m.Options.Seeds, Workers: 1, Repeat: kind.repeat}
 		var failed error
 		summary := batch.Run(m.program, func(seed uint64, _ *outcome.Result, err error) {
 			if err != nil && failed == nil {

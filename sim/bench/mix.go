@@ -1,10 +1,8 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -16,148 +14,157 @@ import (
 	"chasqui/sim/wasi"
 )
 
-// Mix measures which mix of small and large seeds finds most planted bugs in a given time.
+// Mix measures how much CPU time a batch with a mix of seeds needs to find injected bugs.
 //
-// Each bug gets a sequence of small seeds and a sequence of large seeds, and each sequence ends at its first find. A
-// mixed batch runs the beginnings of both sequences, so every mix follows by calculation. Each seed counts with the
-// mean time of a whole run of its size. So a seed that lacks what the bug needs is counted, and need not run.
+// A search runs the seeds as "sim run" does: it skips none, ends none early, and includes the second runs. It ends at
+// the first seed that fails with the bug and passes without it. That control run does not count, and neither does the
+// loading of programs. Seeds run one at a time, because CPU time is measured for the whole process.
 type Mix struct {
 	// Program has the Bugs behind switches: see bugs.BuildSwitched.
 	Program *wasi.Program
 	Bugs    []bugs.Bug
-	First   uint64
-	// CPU is the processor time of the longest batch.
-	CPU     time.Duration
-	Workers int
-	Stuck   func(seed uint64, host string)
-	// Log gets the progress, from several goroutines.
+	Seeds   scenario.Mix
+	// Each bug gets one search in each of the Rounds. First is the first seed of the first search.
+	Rounds int
+	First  uint64
+	// CPU is the CPU time after which a search gives up.
+	CPU   time.Duration
+	Stuck func(seed uint64, host string)
+	// Log gets a line for each search, and for each seed that also fails without the bug.
 	Log io.Writer
 }
 
-// sequences is the result for one size of seeds.
-type sequences struct {
-	cost  time.Duration // of a seed
-	seeds []int         // for each bug, how many seeds it took; 0 if the bug was not found
+// Each search has a first seed of its own, so that one lucky seed does not count for many bugs.
+const bugGap, roundGap = 10_000, 1_000_000
+
+// tally sums up some seeds.
+type tally struct {
+	seeds, finds int
+	cpu          time.Duration
 }
 
-func (s *sequences) finds(bug int, within time.Duration) bool {
-	return s.seeds[bug] > 0 && time.Duration(s.seeds[bug])*s.cost <= within
+func (t *tally) add(other tally) {
+	t.seeds += other.seeds
+	t.finds += other.finds
+	t.cpu += other.cpu
 }
 
-// sequenceGap lies between the first seeds of two bugs, so that one lucky seed does not count for all bugs.
-const sequenceGap = 100_000
+// perFind returns the CPU seconds for each find. Without a find, the CPU time so far is a lower bound.
+func (t tally) perFind() string {
+	if t.finds == 0 {
+		return fmt.Sprintf(">%.0f", t.cpu.Seconds())
+	}
+	return fmt.Sprintf("%.0f", t.cpu.Seconds()/float64(t.finds))
+}
+
+// search is what one search has run, by the size of the seeds.
+type search map[scenario.Size]tally
+
+func (s search) total() (sum tally) {
+	for _, t := range s {
+		sum.add(t)
+	}
+	return sum
+}
 
 // Run measures, and prints the result.
 func (m *Mix) Run(w io.Writer) error {
-	small, err := m.measure(scenario.SmallSeeds + m.First)
-	if err != nil {
-		return err
-	}
-	large, err := m.measure(m.First)
-	if err != nil {
-		return err
-	}
-	return m.print(w, small, large)
-}
-
-func (m *Mix) measure(first uint64) (_ *sequences, err error) {
-	s := &sequences{seeds: make([]int, len(m.Bugs))}
-	if s.cost, err = m.meanCost(first); err != nil {
-		return nil, err
-	}
-	var hunts sync.WaitGroup
-	errs, busy := make([]error, len(m.Bugs)), make(chan struct{}, m.Workers)
-	for i, bug := range m.Bugs {
-		busy <- struct{}{}
-		hunts.Go(func() {
-			s.seeds[i], errs[i] = m.hunt(bug, first+uint64(i+1)*sequenceGap, int(m.CPU/s.cost))
-			fmt.Fprintf(m.Log, "%s: %s\n", bug.Name, seedCount(s.seeds[i]))
-			<-busy
-		})
-	}
-	hunts.Wait()
-	return s, errors.Join(errs...)
-}
-
-// meanCost runs seeds without a bug for the time of a batch.
-func (m *Mix) meanCost(first uint64) (time.Duration, error) {
-	var total, seeds time.Duration
-	for seed := first; total < m.CPU; seed++ {
-		s := scenario.Draw(seed)
-		if s.Versions != "" {
-			m.Program.Other(s.Versions) // its compilation does not count
+	searches := make([][]search, len(m.Bugs))
+	for round := range m.Rounds {
+		for i, bug := range m.Bugs {
+			first := m.First + uint64(round)*roundGap + uint64(i)*bugGap
+			s, err := m.search(bug.Name, first, m.runSeed)
+			if err != nil {
+				return fmt.Errorf("%s: %w", bug.Name, err)
+			}
+			searches[i] = append(searches[i], s)
 		}
-		started := real.ProcessorTime()
-		result, err := sim.Run(s, m.with(""), sim.Options{Stuck: m.Stuck})
+	}
+	return m.print(w, searches)
+}
+
+// seedRunner runs a seed with a bug, or with none if bug is empty. It returns the rules that the run has violated.
+type seedRunner func(bug string, seed uint64) (violated []string, cpu time.Duration, err error)
+
+func (m *Mix) search(bug string, first uint64, run seedRunner) (search, error) {
+	s := search{}
+	for place := uint64(0); s.total().cpu < m.CPU; place++ {
+		seed := m.Seeds.Seed(first, place)
+		violated, cpu, err := run(bug, seed)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		cost := real.ProcessorTime() - started
-		total, seeds = total+cost, seeds+1
-		fmt.Fprintf(m.Log, "seed %d without a bug: %s in %.1f s\n", seed, result.Verdict(), cost.Seconds())
-	}
-	return total / seeds, nil
-}
-
-func (m *Mix) with(bug string) *wasi.Program {
-	program := *m.Program
-	program.Env = []string{bugs.SwitchVariable + "=" + bug}
-	return &program
-}
-
-// hunt returns the number of seeds up to the first seed that breaks a rule of the bug, and keeps it without the bug.
-func (m *Mix) hunt(bug bugs.Bug, first uint64, seeds int) (int, error) {
-	for i := range seeds {
-		hunt := sim.Hunt{Rules: bug.Rules(), Needs: bug.Needs, Features: bug.Features, First: first + uint64(i),
-			SeedsMax: 1, Stuck: m.Stuck}
-		if hunt.PassesOver(scenario.Draw(hunt.First)) {
+		size := scenario.SizeOf(seed)
+		t := s[size]
+		t.add(tally{seeds: 1, cpu: cpu})
+		s[size] = t
+		if len(violated) == 0 {
 			continue
 		}
-		catch, err := hunt.Run(m.with(bug.Name))
-		if err == nil && catch.Found != nil {
-			if catch, err = hunt.Run(m.with("")); err == nil && catch.Found == nil {
-				return i + 1, nil
-			}
-		}
+		control, _, err := run("", seed)
 		if err != nil {
-			return 0, fmt.Errorf("%s: %w", bug.Name, err)
+			return nil, err
 		}
-		for _, other := range append([]*outcome.Result{catch.Found}, catch.Others...) {
-			if other != nil {
-				fmt.Fprintf(m.Log, "%s: seed %d violates %v, and does not count\n", bug.Name, hunt.First, other.Rules())
-			}
+		if len(control) > 0 {
+			fmt.Fprintf(m.Log, "seed %d violates %v without a bug, and does not count\n", seed, control)
+			continue
 		}
+		t.finds++
+		s[size] = t
+		fmt.Fprintf(m.Log, "%s from seed %d: found after %.1f s, by seed %d: %v\n",
+			bug, first, s.total().cpu.Seconds(), seed, violated)
+		return s, nil
 	}
-	return 0, nil
+	fmt.Fprintf(m.Log, "%s from seed %d: not found after %.1f s\n", bug, first, s.total().cpu.Seconds())
+	return s, nil
 }
 
-func seedCount(seeds int) string {
-	if seeds == 0 {
-		return "not found"
+func (m *Mix) runSeed(bug string, seed uint64) (violated []string, cpu time.Duration, err error) {
+	program := *m.Program
+	program.Env = []string{bugs.SwitchVariable + "=" + bug}
+	if version := scenario.Draw(seed).Versions; version != "" {
+		program.Other(version)
 	}
-	return fmt.Sprint(seeds)
+	batch := sim.Batch{First: seed, Seeds: 1, Stuck: m.Stuck}
+	if bug == "" {
+		batch.Repeat = sim.RepeatNone
+	}
+	started := real.ProcessorTime()
+	batch.Run(&program, func(_ uint64, result *outcome.Result, failure error) {
+		if err = failure; err == nil {
+			violated = result.Rules()
+		}
+	})
+	return violated, real.ProcessorTime() - started, err
 }
 
-func (m *Mix) print(w io.Writer, small, large *sequences) error {
+// print prints the CPU seconds of each search, and what each size of seeds has contributed.
+func (m *Mix) print(w io.Writer, searches [][]search) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "BUG\tSMALL SEEDS OF %.1f S\tLARGE SEEDS OF %.1f S\n", small.cost.Seconds(), large.cost.Seconds())
+	fmt.Fprint(table, "BUG\tPART")
+	for round := range m.Rounds {
+		fmt.Fprintf(table, "\tROUND %d", round+1)
+	}
+	fmt.Fprintln(table, "\tCPU S PER FIND")
 	for i, bug := range m.Bugs {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", bug.Name, seedCount(small.seeds[i]), seedCount(large.seeds[i]))
-	}
-	fmt.Fprintf(table, "\nSMALL: TIME\tSEEDS\tFOUND IN %v\tIN %v\tIN %v\n", m.CPU/4, m.CPU/2, m.CPU)
-	for _, share := range []float64{0, 0.25, 0.5, 0.75, 1} {
-		smalls, larges := share/small.cost.Seconds(), (1-share)/large.cost.Seconds()
-		fmt.Fprintf(table, "%.0f %%\t%.0f %%", 100*share, 100*smalls/(smalls+larges))
-		for _, batch := range []time.Duration{m.CPU / 4, m.CPU / 2, m.CPU} {
-			found, forSmall := 0, time.Duration(share*float64(batch))
-			for i := range m.Bugs {
-				if small.finds(i, forSmall) || large.finds(i, batch-forSmall) {
-					found++
-				}
-			}
-			fmt.Fprintf(table, "\t%d", found)
+		fmt.Fprintf(table, "%s\t%s", bug.Name, bug.Part())
+		var sum tally
+		for _, s := range searches[i] {
+			fmt.Fprintf(table, "\t%s", s.total().perFind())
+			sum.add(s.total())
 		}
-		fmt.Fprintln(table)
+		fmt.Fprintf(table, "\t%s\n", sum.perFind())
 	}
+	fmt.Fprintln(table, "\nSIZE\tSEEDS\tCPU S\tFINDS")
+	for _, size := range scenario.Sizes() {
+		var sum tally
+		for _, ofBug := range searches {
+			for _, s := range ofBug {
+				sum.add(s[size])
+			}
+		}
+		fmt.Fprintf(table, "%s\t%d\t%.0f\t%d\n", size, sum.seeds, sum.cpu.Seconds(), sum.finds)
+	}
+	fmt.Fprintln(table, "\nTimes are CPU seconds until the first find. > marks a search that gave up.")
 	return table.Flush()
 }

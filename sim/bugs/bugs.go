@@ -52,8 +52,8 @@ type Bug struct {
 	Needs []string
 	// Features are those that a seed must all have for the bug to show, as scenario.Scenario.Features names them.
 	Features []string
-	// Small says that the bug is hunted in small seeds: the header has "Seeds: small".
-	Small bool
+	// Seeds is "small" or "storm" if the bug is hunted in seeds of that size. Otherwise it is empty, and they are large.
+	Seeds string
 	// Group names a set of bugs that are hunted together, in drawn seeds. It is empty for most bugs.
 	Group string
 	// Rule is the rule, of package linearizability or of package sim, that is meant to find it. It is empty for an aid,

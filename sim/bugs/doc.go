@@ -26,7 +26,7 @@
 // but makes bugs easier to meet. A bug that the simulator seldom meets has a Test instead, which finds it.
 //
 // A hunt passes over the seeds in which a bug cannot show. "Needs one of" names kinds of faults, and "Needs all of"
-// names features, such as backups or webhook.
+// names features, such as backups or webhook. A hunt runs large seeds, unless "Seeds" is small or storm.
 //
 // The nightly run hunts the bugs that are due on its day ([Bug.DueOn]). Most of them share one program ([SharedOn]).
 // "sim bugs --day N" runs that hunt, and "sim replay DIR --bug NAME@nightly" replays one of its runs.

@@ -45,8 +45,8 @@ func (b *Bug) readHeader(header string) error {
 		case "Group":
 			b.Group = value
 		case "Seeds":
-			if b.Small = value == "small"; !b.Small {
-				return fmt.Errorf("the header has the Seeds %q, want small", value)
+			if b.Seeds = value; value != "small" && value != "storm" {
+				return fmt.Errorf("the header has the Seeds %q, want small or storm", value)
 			}
 		case "Scenario":
 			b.Scenario = value

@@ -81,6 +81,8 @@ type Result struct {
 	Events     uint64
 	Records    []world.Record
 	Difference *world.Difference
+	// Repeated says that the scenario has run a second time, to check determinism.
+	Repeated bool `json:"-"`
 	// VirtualTime is how long the run took in its world, RealTime on the machine it ran on.
 	VirtualTime, RealTime time.Duration
 	// RecoveredAfter is the time from the end of the faults until everything had drained, or until that was given up.

@@ -53,12 +53,12 @@ func TestTurnsAndOperationsNameFeaturesThatExist(t *testing.T) {
 	}
 }
 
-// Two cores run more than 80 seeds of the default mix in half an hour, each twice.
+// Two cores run more than 200 seeds of the default mix in half an hour.
 func TestEachBatchOfHalfAnHourHasAllTurns(t *testing.T) {
 	for _, first := range []uint64{1, 20270516} {
 		met := map[*turn]bool{}
-		for place := range uint64(80) {
-			if seed := MixedSeed(first, 65, place); IsSmall(seed) && turnOf(seed) != nil {
+		for place := range uint64(200) {
+			if seed := DefaultMix().Seed(first, place); IsSmall(seed) && turnOf(seed) != nil {
 				row, s := turnOf(seed), Draw(seed)
 				met[row] = true
 				require.Subset(t, s.Features(), row.features, "seed %d", seed)

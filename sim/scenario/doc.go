@@ -22,8 +22,11 @@
 //
 // A large seed has about 21 features, 11 hosts, and 13 faults in 25 s. A small seed (small.go) keeps one or two
 // features of a drawn scenario, and their dependencies. It has one or two slots, about 13 faults in 13 s, and the same
-// checkers. Only large seeds open the data of old releases, and are long enough for "chasqui move back". "sim mix"
-// measures the CPU time of both sizes, and how many injected bugs each mix of them finds.
+// checkers. Only large seeds open the data of old releases, and are long enough for "chasqui move back".
+//
+// A storm (storm.go) has a standard queue and a FIFO queue in one slot, frequent snapshots, and no ending. Four rounds
+// of transient faults come before the faults of a small seed. A batch mixes the three sizes (mix.go), and "sim mix"
+// measures how soon a mix finds injected bugs.
 //
 // Some seeds mix this version with a release or with the next version. "make sim" postpones them during its first
 // minute, and builds each version when a seed first needs it.
@@ -38,7 +41,7 @@
 //   - Relapses (relapse.go). At the end, a fault hits each new leader of a Raft group, until one process has been hit
 //     twice. Liveness is checked each time.
 //   - Turns (turns.go). Every third small seed sets up the conditions that some rare rules about loss or order need,
-//     and may have more hosts, slots and features. Any 80 consecutive seeds of "make sim" have all turns.
+//     and may have more hosts, slots and features. Any 200 consecutive seeds of "make sim" have all turns.
 //
 // "sim bugs --group moments" searches for the bugs that need these seeds.
 //

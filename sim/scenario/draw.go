@@ -42,8 +42,11 @@ const (
 // Draw makes the scenario of a seed: a cluster, a workload, and faults of a few kinds that the seed picks (some seeds
 // have none). What it draws stays within what the product promises to survive: the disks of at most one backend host
 // and one metadata host are damaged, and then only those may stay broken. Or two of a role are damaged so that a repair
-// loses nothing (folders.go). The number of the seed says whether the scenario is small: see SmallSeeds.
+// loses nothing (folders.go). The number of the seed says which Size the scenario has.
 func Draw(seed uint64) *Scenario {
+	if IsStorm(seed) {
+		return drawStorm(seed)
+	}
 	if beginsAlone(seed) {
 		return drawAlone(seed)
 	}

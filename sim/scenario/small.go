@@ -11,21 +11,11 @@ import (
 	"chasqui/sim/world"
 )
 
-// SmallSeeds + n is the small seed number n, for each n below SmallSeeds. All other seeds are large.
+// SmallSeeds + n is the small seed number n, for each n below SmallSeeds.
 const SmallSeeds uint64 = 1e15
 
 // IsSmall reports whether a seed draws a small scenario: few hosts and slots, few features, and dense faults.
 func IsSmall(seed uint64) bool { return seed/SmallSeeds == 1 }
-
-// MixedSeed returns the seed at a place, from 0 on, of a batch in which a percentage of the seeds is small. The large
-// seeds count from first, and the small seeds from SmallSeeds + first. A mixed batch begins with a small seed.
-func MixedSeed(first uint64, percent int, place uint64) uint64 {
-	smallAmong := func(places uint64) uint64 { return (places*uint64(percent) + 99) / 100 }
-	if smallAmong(place+1) > smallAmong(place) {
-		return SmallSeeds + (first+smallAmong(place))%SmallSeeds
-	}
-	return first + place - smallAmong(place)
-}
 
 // size has the bounds in which the draws of small and large seeds differ.
 type size struct {

@@ -64,17 +64,6 @@ func TestASmallSeedIsDrawnFromItsNumberAlone(t *testing.T) {
 	require.False(t, IsSmall(99991231_00000), "the first seed of a night")
 }
 
-func TestAMixedBatchLeavesNoSeedOut(t *testing.T) {
-	const s = SmallSeeds
-	for percent, want := range map[int][]uint64{
-		0: {7, 8, 9}, 50: {s + 7, 7, s + 8, 8}, 75: {s + 7, s + 8, s + 9, 7, s + 10}, 100: {s + 7, s + 8, s + 9},
-	} {
-		for place, seed := range want {
-			require.Equal(t, seed, MixedSeed(7, percent, uint64(place)), "%d %%", percent)
-		}
-	}
-}
-
 func TestAReplacementLeavesNoFaultOfAnEarlierSpare(t *testing.T) {
 	require.NoError(t, Draw(1000002082250080).Validate())
 }
