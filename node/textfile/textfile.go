@@ -21,6 +21,8 @@ var (
 		"save it as text in UTF-8")
 	ErrLineEnding = errors.New("the line ends with a carriage return alone: save the text with Unix (LF) or " +
 		"Windows (CRLF) line endings")
+	ErrIncomplete = errors.New("this UTF-16 text ends in the middle of a character, so it was truncated, or text in " +
+		"another encoding was appended: save it as UTF-8")
 )
 
 // Decode returns the lines of a file as UTF-8 without a byte order mark. The error names the line.
@@ -37,6 +39,7 @@ func decode(content []byte, checks ...check) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	checks = append(checks, checkComplete(content))
 	number := 0
 	for line := range bytes.Lines(text) {
 		number++
@@ -57,13 +60,14 @@ func Lines(r io.Reader) *bufio.Scanner {
 	if len(first) > 0 && first[0] >= utf8.RuneSelf {
 		r = transform.NewReader(buffered, unicode.BOMOverride(transform.Nop))
 	}
+	checks := []check{checkNUL, checkUTF8, checkEnding, checkComplete(first)}
 	lines := bufio.NewScanner(r)
 	number := 0
 	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 		length, line, err := bufio.ScanLines(data, atEOF)
 		if length > 0 {
 			number++
-			err = checkLine(number, data[:length], checkNUL, checkUTF8, checkEnding)
+			err = checkLine(number, data[:length], checks...)
 		}
 		return length, line, err
 	})
@@ -94,6 +98,18 @@ func checkUTF8(_ int, line []byte) error {
 		return ErrNotUTF8
 	}
 	return nil
+}
+
+// checkComplete returns the check for UTF-16 that ends with a part of a character, which the decoder turns into U+FFFD.
+// start is the beginning of the content before it is decoded.
+func checkComplete(start []byte) check {
+	isUTF16 := len(start) > 0 && start[0] >= 0xFE // the first byte of both marks, which UTF-8 never has
+	return func(_ int, line []byte) error {
+		if isUTF16 && bytes.HasSuffix(line, []byte(string(utf8.RuneError))) {
+			return ErrIncomplete
+		}
+		return nil
+	}
 }
 
 // checkEnding rejects a file whose lines end with a carriage return alone, which would otherwise be read as one line.

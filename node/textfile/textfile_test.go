@@ -72,6 +72,26 @@ func TestWhatIsNotTextIsRejectedWithItsCause(t *testing.T) {
 	}
 }
 
+// A tool that appends a line feed to UTF-16 leaves half of a character, which must not become a message of its own.
+func TestIncompleteUTF16IsRejected(t *testing.T) {
+	for _, saved := range []string{"\xff\xfea\x00\n\x00\n", "\xfe\xff\x00a\x00\nb", "\xff\xfea\x00\n\x00\x3d\xd8"} {
+		for _, decode := range []func([]byte) ([]byte, error){Decode, DecodeVerbatim, DecodeASCII} {
+			_, err := decode([]byte(saved))
+			require.EqualError(t, err, "line 2: "+ErrIncomplete.Error(), "%q", saved)
+		}
+		lines, err := scan(saved)
+		require.ErrorIs(t, err, ErrIncomplete, "%q", saved)
+		require.Equal(t, []string{"a"}, lines)
+	}
+	for _, saved := range []string{"a\uFFFD", "\uFEFFa\uFFFD", "\xff\xfea\x00\xfd\xff\n\x00"} {
+		_, err := Decode([]byte(saved))
+		require.NoError(t, err, "the replacement character itself is text: %q", saved)
+		lines, err := scan(saved)
+		require.NoError(t, err, "%q", saved)
+		require.Equal(t, []string{"a\uFFFD"}, lines)
+	}
+}
+
 func TestACarriageReturnInALaterLineIsData(t *testing.T) {
 	lines, err := scan("a\r\nb\rc\n")
 	require.NoError(t, err)
