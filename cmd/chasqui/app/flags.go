@@ -141,8 +141,12 @@ func Run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 
 // noteStoppedServer calls access.NoteStoppedServer, unless the user has told the command where to connect.
 func noteStoppedServer(ctx *kong.Context, g *cli.Global) {
-	isGiven := func(flag string) bool { return cli.OnCommandLine(ctx, flag) }
-	if g.Context == "" && !slices.ContainsFunc([]string{"endpoint", "data", "metadata"}, isGiven) {
+	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
+	namesServer := func(flag *kong.Flag) bool {
+		isGiven := cli.OnCommandLine(ctx, flag.Name) || slices.ContainsFunc(flag.Tag.Envs, isSet)
+		return isGiven && slices.Contains([]string{"endpoint", "data", "metadata"}, flag.Name)
+	}
+	if g.Context == "" && !slices.ContainsFunc(ctx.Flags(), namesServer) {
 		access.NoteStoppedServer(g)
 	}
 }

@@ -123,6 +123,12 @@ func TestAFailedCommandNamesTheServerThatRuns(t *testing.T) {
 	require.NoError(t, first.Close())
 	require.Regexp(t, `context local leads to the server in \S+local, which is not running.*context use local-2`, notes())
 	require.Empty(t, notes("-c", "local"), "the user has chosen the stopped server")
+	for _, variable := range []string{"CHASQUI_ENDPOINT", "AWS_ENDPOINT_URL_SQS"} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, "http://"+first.Addr().String())
+			require.Empty(t, notes(), "the variable would win over another context")
+		})
+	}
 
 	require.NoError(t, second.Close())
 	require.Empty(t, notes(), "no server runs")
