@@ -55,7 +55,8 @@ func TestTheLevelRisesWhenEveryHostHasSupportedItForTenMinutes(t *testing.T) {
 			beat(1, 1, 5*time.Second))
 		newest.Newest = 2
 		require.Equal(t, "level 2 is blocked: an earlier version runs on frontend-1", beat(2, 1, 5*time.Second))
-		require.Contains(t, beat(2, 2, 9*time.Minute), "all hosts support level 2, and will activate it in 1m")
+		require.Regexp(t, "^all hosts support level 2, and will activate it in 1m.* a version that supports level 1$",
+			beat(2, 2, 9*time.Minute), "after an upgrade with all hosts stopped, the earlier version does not")
 		require.Equal(t, "level 2 is blocked: an earlier version runs on backend-0", beat(1, 2, time.Second),
 			"the time begins anew")
 		newest = level.Range{}
