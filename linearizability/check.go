@@ -170,8 +170,14 @@ type Verdict struct {
 	// Undecided counts the windows (parts of the history) in which porcupine's search hit its limit. Such a window does
 	// not count as linearizable.
 	Undecided map[Rule]int `json:"undecided"`
-	// PorcupineOperations is how many operations of the history are in a window that porcupine has decided.
-	PorcupineOperations int `json:"-"`
+	// OperationsWithEffect counts the successful operations that changed a queue or its messages, and PorcupineOperations
+	// those of them that porcupine has checked. Operations in a window that is undecided, or had to be cut into pieces, do
+	// not count as checked.
+	OperationsWithEffect int `json:"-"`
+	PorcupineOperations  int `json:"-"`
+	// LeaderlessOperations counts the operations with an effect on the messages of leaderless queues, also after these
+	// have moved. They are in neither of the numbers above, because porcupine can check little about them during faults.
+	LeaderlessOperations int `json:"-"`
 	// ExcusedPolls are the empty long polls that Options.PollExcuses exempted.
 	ExcusedPolls []ExcusedPoll `json:"excused_polls,omitempty"`
 }

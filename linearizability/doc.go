@@ -35,22 +35,23 @@
 //	two consumers hold a message at once        at most once    (fifo-)hold-overlap       standard, fifo
 //	a purged message reappears                  at most once    purged-returns            standard, fifo
 //	a message was never sent, or has changed    all             invented, corrupted       standard, fifo (never sent)
-//	one send stores two messages                exactly once    duplicate-send(-fifo)     fifo
-//	one deduplication ID stores two messages    exactly once    dedup                     fifo
-//	an ID is remembered for too long            exactly once    dedup                     fifo
-//	an outdated receipt handle deletes          exactly once    expired-handle-deletes    fifo
+//	one send stores two messages                exactly once    duplicate-send(-fifo)     standard, fifo
+//	one deduplication ID stores two messages    exactly once    dedup                     standard, fifo
+//	an ID is remembered for too long            exactly once    dedup                     standard, fifo
+//	an outdated receipt handle deletes          exactly once    expired-handle-deletes    standard, fifo
 //	a group is delivered out of order           FIFO            fifo-order                fifo
 //	sequence numbers contradict the sends       FIFO            sequence-order            fifo
 //	a message is delivered during its delay     both kinds      delay                     standard, fifo
 //	a receive count is wrong                    both kinds      receive-count             standard, fifo (decreases)
-//	a message is dead-lettered wrongly          both kinds      dead-letter               -
+//	a message is dead-lettered wrongly          both kinds      dead-letter               standard, fifo
 //	a dead letter has changed                   both kinds      moved-altered             -
-//	a move duplicates a message                 both kinds      moved-twice, dead-letter  -
+//	a move duplicates a message                 both kinds      moved-twice, dead-letter  standard, fifo
 //	a move reorders a group                     FIFO            moved-order               -
 //	a move task is too fast, lost or restarts   both kinds      move-rate, move-task      -
-//	an at-most-once queue delivers twice        its setting     at-most-once              -
+//	an at-most-once queue delivers twice        its setting     at-most-once              standard, fifo
+//	a retry delay is cut short                  its setting     (fifo-)hold-overlap       standard, fifo
 //	a long poll misses a message                both kinds      empty-long-poll           -
-//	a paused queue delivers                     both kinds      paused-delivers           -
+//	a paused queue delivers                     both kinds      paused-delivers           standard, fifo
 //	stale attributes, two queues of one name    metadata        -                         metadata
 //	a deleted queue serves requests             metadata        deleted-serves            metadata (attributes)
 //	a restored queue is reported as missing     metadata        restored-missing          metadata (attributes)
@@ -166,8 +167,9 @@
 // the rules, and reveals a rule that has stopped working.
 //
 //   - porcupine-fifo: the messages of one group are linearizable, with their sends, deduplication, receives, deletes,
-//     visibility changes and purges (model_message.go).
-//   - porcupine-standard: the same for one message of a standard queue, with Options.StrictStandard.
+//     visibility changes, purges, pauses and moves (model_message.go).
+//   - porcupine-standard: the same for one message of a standard queue, with Options.StrictStandard. With exactly-once
+//     delivery it needs no option, and the messages with one deduplication ID share a window.
 //   - porcupine-metadata: with Options.StrictMetadata, the existence and the attributes of a queue are linearizable
 //     registers (model_register.go). A restored queue has the attributes that it had when it was deleted.
 //   - undecided-windows: a search is limited to a number of steps, not a time, so that the verdict is reproducible. A
@@ -175,12 +177,61 @@
 //   - layers-disagree: porcupine finds no linearization in a queue in which no rule finds a violation. Either the rules
 //     have a gap, or the model is wrong.
 //
-// The end of a visibility timeout, a delay or a deduplication interval is a step of its own, whose interval is widened
-// by the slack. An operation with an unknown outcome may take effect at any time after its Call, or never.
+// # The model of messages
 //
-// Porcupine does not check the messages of queues in which they can arrive or leave without a client's request: queues
-// that have a dead-letter queue or are one, sources and targets of move tasks, and queues whose retention is shorter
-// than the history. Nor does it check those of queues with another Delivery, a retry delay, or pauses.
+// The state of the model has the status of each message: not stored yet, in the queue, or gone, with its latest hold
+// and its latest receipt handle. Each operation is a step, which the model allows or rejects. An operation with an
+// unknown outcome is an optional step, which may take effect at any time after its Call, or never.
+//
+// Much happens in a queue without a request: timeouts end, and messages move. If each such event were a step, porcupine
+// would try it in every position. So the model is lazy, and an event happens inside the first step that needs it.
+//
+// Time is lazy too. The state has a clock, which shows the earliest moment at which the latest step can have taken
+// effect. A hold ends at some moment of a period that the slack widens. A receive of a hidden message advances the
+// clock to the start of that period, and is rejected if its own Return is earlier. A delete that needs a valid handle
+// is rejected if the clock is past the end of the period. Deduplication intervals work in the same way.
+//
+// The features of a queue add these conditions:
+//
+//   - Retry delay: a hold lasts at least for the delay that belongs to the message's receive count.
+//   - Pause: pausing and resuming are steps, and no receive is allowed between them (with Options.StrictMetadata).
+//   - At most once: a receive also removes the message. A receive whose response was lost may have removed it unseen.
+//   - Exactly once: a standard queue deduplicates sends and rejects outdated handles, as a FIFO queue does.
+//   - Retention: a message may vanish once its retention can have ended.
+//   - Dead letters and redrives: each stay of a message in a queue is a message of its own. It can arrive once it has
+//     been sent to a queue upstream, and for a redrive once a move task has been started. It can leave while it is
+//     visible, if it has used up its receives or a task has been started. Its receive count must not exceed the limit.
+//
+// A window has the messages of one queue only. The link between queues is a step that proves a move: the first receive
+// of a later stay. By the Return of that receive, the message must have left this queue by a move, and not by a delete.
+// For example, with MaxReceives 1 and a visibility timeout of 30 s:
+//
+//	time  operation                  step in the window of the source queue
+//	0 s   send to the source         stores the message
+//	1 s   receive from the source    hides it until 31 s; it has now used up its receives
+//	40 s  receive of a dead letter   lets it leave at 31 s; at 20 s this step would be rejected
+//
+// A deleted FIFO queue that is created again restarts its sequence numbers. A DeleteQueue without a response may take
+// effect at any time, so a group is divided where its numbers start again, provided that a deletion can explain that.
+//
+// For a message that was in a leaderless queue during a fault, the model only requires that it was sent before it was
+// received.
+//
+// # What porcupine has checked
+//
+// [Verdict.OperationsWithEffect] counts the successful operations that changed a queue or its messages. Empty receives,
+// rejected requests and requests without a response agree with almost every state, and do not count. Nor do requests
+// about move tasks. Operations on the messages of leaderless queues are counted apart. [Verdict.PorcupineOperations]
+// counts those that porcupine has checked, which excludes the operations on these messages:
+//
+//   - The messages of an undecided window.
+//   - The messages of a window that is cut into pieces, because it has more than 4,096 of them or is large and
+//     undecided. The pieces are still searched, but a violation can lie between them.
+//   - A FIFO message whose group, sequence number or incarnation of the queue is not certain.
+//   - The messages of a queue whose dead-letter queue Options.Queues does not name.
+//
+// The rules cover these too. They also check what the model cannot: that nothing is lost, what a message contains, the
+// order of a group across a move, and the progress of move tasks.
 //
 // # Audit
 //
@@ -206,9 +257,12 @@
 //   - index: index.go groups a history by queue and message for the rules. index_stays.go follows messages between
 //     queues. index_lifetime.go and index_visibility.go bound when a message existed and when it was hidden.
 //   - rule: one file for each group of rules.
-//   - model: model_window.go runs porcupine on a window. model_messagetracks.go, model_messagewindows.go and
-//     model_messagesteps.go build the windows for model_message.go, and model_registerwindows.go those for
-//     model_register.go.
+//   - model: model_window.go runs porcupine on a window, and model_coverage.go counts what it has checked.
+//     model_message.go is the model of messages, with model_messagestate.go and model_messagemoves.go. Its input is
+//     prepared in three stages. model_messagequeues.go, model_messagetracks.go and model_messagestays.go collect the
+//     facts about each message. model_messagegroups.go chooses the messages of each window. model_messagewindows.go,
+//     model_messagesteps.go and model_messageholds.go build the window. model_register.go is the model of metadata, and
+//     model_registerwindows.go builds its windows.
 //   - audit: audit.go runs the audit. audit_applied.go and audit_reading.go define and parse the logged commands.
 //     audit_naive.go is the core of the naive model, and the other files add its features.
 //

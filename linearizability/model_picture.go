@@ -33,13 +33,11 @@ type Annotation struct {
 // The bytes of the page may differ between calls, because porcupine iterates over maps.
 func Picture(w io.Writer, h []Operation, options Options, annotations []Annotation,
 	wanted []int) (title string, err error) {
-	windows := windowsOf(h, &options)
-	shown, worst := chooseWindow(windows, wanted)
-	if shown < 0 {
+	window, worst := chooseWindow(windowsOf(h, tracksOf(h, &options), &options), wanted)
+	if window == nil {
 		return "", nil
 	}
 
-	window := &windows[shown]
 	model, _ := window.limitedModel() // with the same limit on steps as in the check
 	operations := window.operations()
 	for i := range operations {
@@ -83,32 +81,28 @@ func (w *window) modelForDrawing() porcupine.Model {
 	return model
 }
 
-// chooseWindow returns the index of the window that Picture shows, or -1, and the result of the search in it: legal
-// (linearizable), illegal, or undecided.
-func chooseWindow(windows []window, wanted []int) (int, decision) {
-	shown := -1
+// chooseWindow returns the window that Picture shows, or nil, and the result of the search in it: legal (linearizable),
+// illegal, or undecided.
+func chooseWindow(windows []window, wanted []int) (*window, decision) {
+	var shown *window
 	worst := legal
 	mostWanted := 0
-	for i := range windows {
-		if windows[i].tooLong {
-			continue
-		}
-		result := windows[i].decide()
+	for w, result := range decideAll(windows) {
 		if result == illegal {
-			return i, illegal
+			return w, illegal
 		}
 		if worst == undecided {
 			continue // only an illegal window can replace it
 		}
 		if result == undecided {
-			shown = i
+			shown = w
 			worst = undecided
 			continue
 		}
-		count := windows[i].countSteps(wanted)
-		larger := shown >= 0 && len(windows[i].history) > len(windows[shown].history)
-		if shown < 0 || count > mostWanted || (count == mostWanted && larger) {
-			shown = i
+		count := w.countSteps(wanted)
+		larger := shown != nil && len(w.history) > len(shown.history)
+		if shown == nil || count > mostWanted || (count == mostWanted && larger) {
+			shown = w
 			mostWanted = count
 		}
 	}

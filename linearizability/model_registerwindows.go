@@ -36,6 +36,7 @@ func registerWindows(name string, operations []*Operation, alwaysRestored bool) 
 		for _, e := range part {
 			if e.to < forever {
 				last = max(last, e.to)
+				w.covers = append(w.covers, e.op)
 			}
 		}
 		w.end(last+1, &registerStep{kind: stepLast, description: "the end of what is certain"})

@@ -59,7 +59,7 @@ func TestLayersMustAgree(t *testing.T) {
 	require.Zero(t, verdict.Found[LayersDisagree])
 
 	blind := newChecker(broken, options) // rules that have found nothing
-	blind.checkModels(windowsOf(broken, &blind.options))
+	blind.checkModels(allWindows(broken, &blind.options))
 	require.Positive(t, blind.verdict.Found[LayersDisagree])
 	require.Contains(t, blind.verdict.Violations[1].Text, "either the rules have a gap")
 }
@@ -68,34 +68,35 @@ func TestLayersMustAgree(t *testing.T) {
 func TestGivingUpIsReported(t *testing.T) {
 	h, options := validHistory(3)
 	c := newChecker(h, options)
-	windows := windowsOf(h, &options)
-	windows[0].tooLong = true
+	windows := allWindows(h, &options)
+	windows[0] = endlessWindow()
 	c.checkModels(windows)
 	require.True(t, c.verdict.OK(), "one is allowed")
 	require.Equal(t, 1, c.verdict.Undecided[windows[0].rule])
 
-	for i := range windows {
-		windows[i].tooLong = true
-	}
 	c = newChecker(h, options)
-	c.checkModels(windows)
+	c.checkModels(slices.Repeat(windows[:1], undecidedMax(0)+1))
 	require.Equal(t, 1, c.verdict.Found[UndecidedWindows])
 	require.Contains(t, c.verdict.Violations[0].Text, "has no verdict")
 }
 
+// endlessWindow returns a window in which the search must try all subsets of many concurrent sends, because nothing
+// explains its last step.
+func endlessWindow() window {
+	const messages = 60
+	w := window{rule: PorcupineStandard, specification: &messageModel{messages: make([]modelMessage, messages)}}
+	for i := range messages {
+		w.add(nil, 0, 10, &messageStep{kind: stepStore, during: span{0, 10}, targets: []stepTarget{{message: i}}})
+	}
+	w.add(nil, 20, 30, &messageStep{kind: stepDuplicate, during: span{20, 30}, targets: []stepTarget{{}}})
+	w.end(40, &messageStep{kind: stepEnd})
+	return w
+}
+
 // A search that ends for want of steps must not be taken for one that found an answer.
 func TestTheBudgetOfAWindowEndsTheSearch(t *testing.T) {
-	b := messageWindow{messageModel: messageModel{}}
-	const messages = 60
-	for i := range messages { // receives of unknown order, of messages that were never stored
-		b.names = append(b.names, "m")
-		b.holdsOf, b.sameDedupID = append(b.holdsOf, bit(i)), append(b.sameDedupID, bitset{})
-		b.window.add(nil, 0, 10, &messageStep{kind: stepDelete, deleted: []deletedMessage{{message: i}}})
-	}
-	b.window.add(nil, 20, 30, &messageStep{kind: stepDuplicate}) // nothing explains it
-	b.window.end(40, &messageStep{kind: stepEnd})
-	b.specification = &b.messageModel
-	require.Equal(t, undecided, b.window.decide())
+	w := endlessWindow()
+	require.Equal(t, undecided, w.decide())
 }
 
 // The sends were called in the reverse order of their sequence numbers, so each wrong order is tried first.
@@ -106,7 +107,7 @@ func TestManySendsAtOnceAreJudged(t *testing.T) {
 		h = append(h, send(fifo, int64(i), 100, "m"+strconv.Itoa(i), strconv.Itoa(messages-i)))
 		h[i].ID = i
 	}
-	windows := windowsOf(h, &newChecker(h, Options{}).options)
+	windows := allWindows(h, &newChecker(h, Options{}).options)
 	require.Len(t, windows, 1)
 	require.Equal(t, legal, windows[0].decide())
 }

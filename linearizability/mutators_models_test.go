@@ -90,9 +90,12 @@ func (m *mutation) modelled(q *queue, fifo bool) bool {
 
 // inOneWindow reports whether a window has both messages.
 func (m *mutation) inOneWindow(a, b string) bool {
-	return slices.ContainsFunc(windowsOf(m.known.history, &m.options), func(w window) bool {
+	return slices.ContainsFunc(allWindows(m.known.history, &m.options), func(w window) bool {
 		model, ok := w.specification.(*messageModel)
-		return ok && slices.Contains(model.names, a) && slices.Contains(model.names, b)
+		has := func(id string) bool {
+			return slices.ContainsFunc(model.messages, func(one modelMessage) bool { return one.id == id })
+		}
+		return ok && has(a) && has(b)
 	})
 }
 

@@ -1,6 +1,8 @@
 package linearizability
 
 import (
+	"slices"
+
 	"github.com/anishathalye/porcupine"
 )
 
@@ -10,7 +12,7 @@ import (
 func weakJudge(weaken func(w *window)) judge {
 	return func(h []Operation, options Options) Verdict {
 		c := newChecker(h, options)
-		windows := windowsOf(h, &c.options)
+		windows := allWindows(h, &c.options)
 		for i := range windows {
 			weaken(&windows[i])
 		}
@@ -24,16 +26,25 @@ func modelsAlone(h []Operation, options Options) Verdict {
 	return weakJudge(func(*window) {})(h, options)
 }
 
+func allWindows(h []Operation, options *Options) []window {
+	return windowsOf(h, tracksOf(h, options), options)
+}
+
 func (w *weakened) model(spend func() bool) porcupine.Model {
 	model := w.messageModel.model(spend)
 	model.Step = func(state, input, _ any) (bool, any) {
 		if !spend() {
 			return false, state
 		}
-		forgetful, s, step := *w.messageModel, state.(messageState), *input.(*messageStep)
+		strict := *state.(*messageState)
+		if w.step(&strict, input.(*messageStep)) {
+			return true, &strict
+		}
+		// Forgetting only where the model objects keeps valid histories valid.
+		forgetful, s, step := *w.messageModel, *state.(*messageState), *input.(*messageStep)
+		forgetful.messages = slices.Clone(forgetful.messages)
 		w.forget(&forgetful, &s, &step)
-		next, ok := forgetful.step(s, &step)
-		return ok, next
+		return forgetful.step(&s, &step), &s
 	}
 	return model
 }
@@ -52,28 +63,33 @@ func (w *weakenedRegister) model(spend func() bool) porcupine.Model {
 	return model
 }
 
-// forgetNumbers lets a message be stored after those with higher numbers.
-func forgetNumbers(s *messageState, step *messageStep) {
-	if step.kind == stepStore && !s.stored.has(step.message) {
-		s.stored = s.stored.intersect(below(step.message))
+// forgetStatus returns a weakening that changes the status of each message of a step.
+func forgetStatus(forget func(status *messageStatus)) func(*messageModel, *messageState, *messageStep) {
+	return func(_ *messageModel, s *messageState, step *messageStep) {
+		for _, target := range step.targets {
+			status := s.messages.at(target.message)
+			forget(&status)
+			s.messages.set(target.message, status)
+		}
 	}
 }
 
-// forgetSends lets a receive take a message that was never sent.
-func forgetSends(s *messageState, step *messageStep) {
-	for _, t := range step.received {
-		s.stored = s.stored.with(bit(t.message))
-	}
+// forgetPhase returns a weakening that takes a message in the given phase for one that is in the queue.
+func forgetPhase(forgotten phase) func(*messageModel, *messageState, *messageStep) {
+	return forgetStatus(func(status *messageStatus) {
+		if status.phase == forgotten {
+			status.phase = inQueue
+		}
+	})
 }
 
-// forgetCounts takes away what the receive counts tell.
-func forgetCounts(step *messageStep) {
-	takes := make([]receivedMessage, len(step.received))
-	copy(takes, step.received)
-	for i := range takes {
-		takes[i].laterHolds = bitset{}
+// forgetBounds returns a weakening that changes the moveBounds of all messages.
+func forgetBounds(forget func(bounds *moveBounds)) func(*messageModel, *messageState, *messageStep) {
+	return func(m *messageModel, _ *messageState, _ *messageStep) {
+		for i := range m.messages {
+			forget(&m.messages[i].moveBounds)
+		}
 	}
-	step.received = takes
 }
 
 // forgetRefusal takes a refusal for a read that tells nothing of the attributes.
