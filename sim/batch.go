@@ -234,8 +234,8 @@ type Summary struct {
 	Aimed map[scenario.Operation]int `json:"aimed"`
 	// Spills counts the messages that have moved from memory to disk, by cause.
 	Spills map[spills.Cause]SpillTotal `json:"spills"`
-	// PorcupineOperations is how many of the Operations were checked for linearizability by porcupine.
-	PorcupineOperations int `json:"porcupine_operations"`
+	// Coverage says how many of the Operations porcupine has checked for linearizability.
+	outcome.Coverage
 }
 
 // SpillTotal counts, for one cause in a batch, the messages that have moved to disk and the seeds in which any have.
@@ -268,7 +268,7 @@ func (s *Summary) add(r *outcome.Result, err error) {
 		s.Repeated++
 	}
 	s.Operations += len(r.History)
-	s.PorcupineOperations += r.PorcupineOperations
+	s.Coverage.Add(r.Coverage)
 	s.Undecided += r.Undecided
 	s.Events += r.Events
 	s.Virtual += r.VirtualTime

@@ -52,6 +52,7 @@ const (
 	exitNondeterminism = 5
 	exitHarness        = 6
 	exitInconclusive   = 7
+	exitLowCoverage    = 8
 )
 
 // exitError ends the program with a code. Its message, if any, is printed.
@@ -69,7 +70,8 @@ func main() {
 		kong.Name("sim"),
 		kong.Description("Deterministic simulation of chasqui clusters.\n\nExit codes: 0 all passed, 1 usage error, 2 a "+
 			"guarantee was violated, 3 no recovery in time, 4 a process crashed, 5 two runs of a seed differed, "+
-			"6 simulator error, 7 too many seeds were inconclusive.\n\nStart with: sim run --for 1m"),
+			"6 simulator error, 7 too many seeds were inconclusive, 8 porcupine checked too few operations of a "+
+			"seed.\n\nStart with: sim run --for 1m"),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.UsageOnError(),
 	)

@@ -36,8 +36,8 @@ func seedLine(r *outcome.Result) string {
 	for _, f := range r.Injected {
 		faults[f.Kind.Term()] += f.Number
 	}
-	return fmt.Sprintf("seed %-16d %s: %s; porcupine checked %d operations, the other checkers %d",
-		r.Scenario.Seed, verdictWords[r.Verdict()], faultsText(faults), r.PorcupineOperations, len(r.History))
+	return fmt.Sprintf("seed %-16d %s: %s; porcupine %s",
+		r.Scenario.Seed, verdictWords[r.Verdict()], faultsText(faults), r.Coverage.Text())
 }
 
 // faultsText counts some faults, and names the most frequent terms. faults has their numbers by term.
@@ -85,8 +85,8 @@ func summaryText(s *sim.Summary) string {
 	}
 	row("simulated", "%v of cluster time, %d events", s.Virtual.Round(time.Second), s.Events)
 	row("injected", "%s", faultsText(faults))
-	row("porcupine", "checked %d client operations for linearizability, in %d searches of which %d hit their limit",
-		s.PorcupineOperations, s.Checked(linearizability.UndecidedWindows), s.Undecided)
+	row("porcupine", "%s, in %d searches of which %d hit their limit",
+		s.Coverage.Text(), s.Checked(linearizability.UndecidedWindows), s.Undecided)
 	row("checkers", "applied %d rules to %d client operations and to the state of the hosts", rules, s.Operations)
 	if s.Repeated == 0 {
 		row("determinism", "not checked: each seed ran once")

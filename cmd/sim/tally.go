@@ -14,6 +14,8 @@ type tally struct {
 	broken   bool     // the simulator itself has failed
 	failures []string // one line for each seed that has not passed
 	replay   string   // the command that replays the first such seed, or else the first seed
+	// lowCoverage has one line for each seed in which porcupine has checked too few operations.
+	lowCoverage []string
 }
 
 // add counts a seed. replay is the command that replays it.
@@ -23,6 +25,10 @@ func (t *tally) add(result *outcome.Result, replay string) {
 	firstFailure := verdict != outcome.Pass && len(t.failures) == 0
 	if t.replay == "" || firstFailure {
 		t.replay = replay
+	}
+	if !result.Coverage.Sufficient() {
+		t.lowCoverage = append(t.lowCoverage,
+			fmt.Sprintf("seed %d: porcupine %s: %s", result.Scenario.Seed, result.Coverage.Text(), replay))
 	}
 	if verdict == outcome.Pass {
 		return
@@ -47,6 +53,10 @@ func (t *tally) exit(summary *sim.Summary) error {
 	case summary.TooInconclusive():
 		return &exitError{exitInconclusive, fmt.Sprintf("%d of %d seeds are inconclusive, and the limit is %d %%",
 			summary.Verdicts[outcome.Inconclusive], summary.Seeds, sim.InconclusivePercent)}
+	case len(t.lowCoverage) > 0:
+		return &exitError{exitLowCoverage, fmt.Sprintf(
+			"porcupine must check %d %% of the operations with an effect in each seed, but checked less in %s:\n%s",
+			outcome.CoveragePercentMin, counted(len(t.lowCoverage), "seed"), strings.Join(t.lowCoverage, "\n"))}
 	}
 	return nil
 }

@@ -110,8 +110,8 @@ type Result struct {
 	Undecided int
 	Story     []Moment
 	StoryCut  int // moments that were left out, because there were too many
-	// PorcupineOperations is how many operations of the History porcupine has judged.
-	PorcupineOperations int
+	// Coverage says how much of the History porcupine has checked.
+	Coverage
 	// Hosts are the names of all hosts in the order of the topology.
 	Hosts []string
 	// Real says that it was no simulation: real processes, in real time. VirtualTime is that time then, and there is no
@@ -217,7 +217,11 @@ func (r *Result) Rules() []string {
 func (r *Result) JudgeHistory(options linearizability.Options, checked map[string]int) {
 	r.Judged = options
 	verdict := linearizability.Judge(r.History, options)
-	r.PorcupineOperations += verdict.PorcupineOperations
+	r.Coverage.Add(Coverage{
+		OperationsWithEffect: verdict.OperationsWithEffect,
+		PorcupineOperations:  verdict.PorcupineOperations,
+		LeaderlessOperations: verdict.LeaderlessOperations,
+	})
 	for _, rule := range linearizability.Rules() {
 		checked[string(rule)] += verdict.Checked[rule]
 	}
