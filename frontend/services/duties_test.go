@@ -43,6 +43,8 @@ const (
 	lostReceives = "lost receives"
 	noStores     = "no stores"
 	noLeaders    = "no leaders"
+	noCatalog    = "no catalog" // its heartbeats say that it does not push, as during a restart or an election
+	unlisted     = "unlisted"   // the topology lacks it
 )
 
 // crew is three frontends that share duties, with an application and a queue elsewhere.
@@ -114,8 +116,10 @@ func newCrew(t *testing.T) *crew {
 func (c *crew) Topology(context.Context) (*metadata.Topology, error) {
 	var topology metadata.Topology
 	for _, m := range c.members {
-		topology.Edge = append(topology.Edge,
-			metadata.EdgeView{EdgeInfo: metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: m.host.Name, Pushes: true}})
+		if !m.has(unlisted) {
+			info := metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: m.host.Name, Pushes: !m.has(noCatalog)}
+			topology.Edge = append(topology.Edge, metadata.EdgeView{EdgeInfo: info})
+		}
 	}
 	return &topology, nil
 }
@@ -338,6 +342,52 @@ func TestADutyMovesToAFrontendThatCanDoIt(t *testing.T) {
 			})
 		}
 	}
+}
+
+// failOthers gives a fault to all frontends but one.
+func (c *crew) failOthers(except *crewMember, fault string) {
+	for _, m := range c.members {
+		if m != except {
+			m.fault.Store(fault)
+		}
+	}
+}
+
+// The other frontends disappear for some seconds at any time between the request and the end of the handover.
+func TestAShortAbsenceOfTheOtherFrontendsCostsNoAttempt(t *testing.T) {
+	const absence = 10 * time.Second
+	for _, fault := range []string{noCatalog, unlisted} {
+		for after := time.Second; after < time.Minute; after += absence {
+			t.Run(fmt.Sprint(fault, " after ", after), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newCrew(t)
+					usual, send, arrived := c.begin(t, "push")
+					usual.fault.Store(silence)
+					send()
+					time.Sleep(after)
+					c.failOthers(usual, fault)
+					time.Sleep(absence)
+					c.failOthers(usual, "")
+					time.Sleep(time.Minute)
+					require.Zero(t, c.deadLetters(t))
+					require.Equal(t, 1, arrived())
+				})
+			})
+		}
+	}
+}
+
+func TestTheLastFrontendCountsItsAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrew(t)
+		usual, send, _ := c.begin(t, "push")
+		usual.fault.Store(silence)
+		send()
+		time.Sleep(10 * time.Second)
+		c.failOthers(usual, unlisted)
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, c.deadLetters(t))
+	})
 }
 
 func TestNoDutyMovesIfAllFrontendsFail(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 // If a request gets no answer, the fault may be with the message, the server, or the way from this frontend. A probe
 // has no message, and other frontends make the same probe. So the results tell the three apart. A frontend does not
-// probe if no other frontend could take the duty.
+// probe if no other frontend could take the duty, now or soon (claim.awaitsNext).
 
 const (
 	// unansweredMax is how long requests may go without any answer before a probe. It exceeds a long poll.
@@ -86,7 +86,7 @@ func (d *Duty) tend() {
 	}
 	interval := pause
 	switch {
-	case d.next == "":
+	case d.next == "" && !d.awaitsNext:
 		d.unreached, d.resolved = nil, d.doubts
 		return
 	case d.unreached != nil && d.nextFitness == fit && !s.moved:

@@ -147,6 +147,8 @@ type Pusher struct {
 	// names has the IP addresses of hosts that have names, as they were looked up last. Only follow uses it.
 	names  map[string][]netip.AddrPort
 	looked time.Time
+	// absence is that of the other frontends. Only follow uses it.
+	absence absence
 }
 
 // New returns a Pusher that works until Close.

@@ -18,6 +18,9 @@ const (
 	silentAfter = 5 * time.Second
 	// declineKeep is how long the declines of another frontend count after a metadata host has last named them.
 	declineKeep = 3 * metadata.EdgeInterval
+	// absenceMax is how long a frontend expects the others back after the last of them has stopped pushing. It covers a
+	// restart, and an election of the catalog. Together with handOverTime it is less than verdictMax.
+	absenceMax = 30 * time.Second
 )
 
 // dutyKey names the pushes of a queue, or the fetches from its source. The two move separately.
@@ -59,6 +62,8 @@ type claim struct {
 	// next is the best of the other frontends, or "" if none could take the duty.
 	next        string
 	nextFitness fitness
+	// awaitsNext says that there is no next, but that another frontend will probably be back soon.
+	awaitsNext bool
 	// behindNext says that next has the duty if both are equally fit.
 	behindNext bool
 	// standsIn says that the duty would belong to another frontend if all were fit.
@@ -139,6 +144,32 @@ func (r *roster) claim(others []string, key dutyKey) (c claim, falls bool) {
 	return c, true
 }
 
+// canPush reports whether one of these frontends could take a duty.
+func (r *roster) canPush(frontends []string) bool {
+	return slices.ContainsFunc(frontends, func(id string) bool { return !r.heard[id].Isolated })
+}
+
+// absence follows for how long no other frontend has been able to push.
+type absence struct {
+	hadOthers bool      // there has been another frontend since this one started
+	since     time.Time // zero while another frontend can push
+}
+
+// observe takes the result of a round, and reports whether an absence has begun less than absenceMax ago.
+func (a *absence) observe(now time.Time, othersExist, othersCanPush bool) (isRecent bool) {
+	if othersExist {
+		a.hadOthers = true
+	}
+	if othersCanPush {
+		a.since = time.Time{}
+		return false
+	}
+	if a.since.IsZero() {
+		a.since = now
+	}
+	return a.hadOthers && now.Sub(a.since) < absenceMax
+}
+
 // weight ranks the frontends for a queue (rendezvous hashing). If a frontend comes or goes, only its own queues move.
 func weight(frontend string, key metadata.QueueKey) uint64 {
 	sum := sha256.Sum256([]byte(frontend + "\n" + key.Account + "\n" + key.Name))
@@ -182,8 +213,10 @@ func (p *Pusher) share(ctx context.Context) (own map[dutyKey]claim, stranded []m
 	_, reports := r.claim(all, dutyKey{})
 	p.reportsExpiry.Store(reports &&
 		slices.ContainsFunc(queues, func(key metadata.QueueKey) bool { return catalog.BelongsToTopic(key.Name) }))
+	othersMayReturn := p.absence.observe(p.host.Clock.Now(), len(all) > 0, r.canPush(pushing))
 	take := func(others []string, key dutyKey) {
 		if c, falls := r.claim(others, key); falls {
+			c.awaitsNext = c.next == "" && othersMayReturn
 			own[key] = c
 		}
 	}
