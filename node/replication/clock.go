@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -27,8 +28,8 @@ import (
 //
 //   - If one clock is far behind the group's time, it is certainly faulty, so the other clock decides.
 //   - A new group has no time yet, and starts with the time of the host's other groups. If there are none and the two
-//     clocks are far apart, the leader continues from the last time on which the clocks agreed. If they never agreed,
-//     it reports both clocks to operators and waits for the third clock.
+//     clocks are far apart, the leader reports both clocks to operators and waits for the third clock. To keep this
+//     phase short, a group commits its first time as soon as its clocks agree, even if it is idle (recordFirstTime).
 //
 // A simpler rule, to follow the latest clock of any other member, would not be safe: two wrong clocks of five could
 // then move the time. Forbidding all forward jumps would not work either, because the time would stay behind after all
@@ -157,7 +158,6 @@ type groupClock struct {
 	mu         sync.Mutex // guards the fields below
 	lastMs     int64      // the group's time at lastUptime; 0 until the clock is initialized
 	lastUptime time.Duration
-	agreed     localTime // the quorum's time at the last successful compareClocks, or zero
 	applied    localTime // the latest timestamp of an applied entry, and when it was applied; or zero
 }
 
@@ -189,21 +189,26 @@ func (g *groupClock) initialized() bool {
 	return g.lastMs > 0
 }
 
-// initFrom initializes a new group's time with the latest time of this host's other groups. If they have no time
-// either, and the known clocks do not determine one, it uses the last time on which the clocks agreed.
+// initFrom initializes a new group's time with the latest time of this host's other groups.
 func (g *groupClock) initFrom(others []*Replica, now localTime) {
 	for _, r := range others {
 		if ms := r.clock.lowerBound(now); ms > 0 {
 			g.advanceTo(ms, now)
 		}
 	}
-	_, certain := g.timeAt(now)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	// If the clocks have never agreed, agreed is zero, and the clock stays uninitialized.
-	if !certain && g.lastMs == 0 {
-		g.lastMs = g.agreed.wallMs
-		g.lastUptime = g.agreed.uptime
+}
+
+// recordFirstTime commits an empty entry in a group that has applied no timestamp yet, once the clocks of its voters
+// determine a time. Every later leader can then tell which of two clocks is wrong. A single voter has no use for that.
+func (r *Replica) recordFirstTime(ctx context.Context) {
+	if !r.IsLeader() || r.clock.hasOneClock() || r.clock.lastApplied().wallMs != 0 {
+		return
+	}
+	if _, isKnown := r.clock.timeAt(r.groups.clocks.now()); !isKnown {
+		return
+	}
+	if err := r.ReadBarrier(ctx); err != nil && ctx.Err() == nil {
+		r.groups.host.Log.Warn("the first time was not recorded; retrying", "group", r.cfg.Name, "error", err)
 	}
 }
 
@@ -283,8 +288,7 @@ type clockOffset struct {
 	aheadMs int64
 }
 
-// compareClocks remembers the quorum's time for initFrom, and returns the voters whose clocks are too far from that
-// time.
+// compareClocks returns the voters whose clocks are too far from the quorum's time.
 func (g *groupClock) compareClocks(now localTime) []clockOffset {
 	voters := g.members.latest().Voters
 	known := g.clocks.appendKnownTimes(nil, voters, g.self, now)
@@ -299,10 +303,6 @@ func (g *groupClock) compareClocks(now localTime) []clockOffset {
 		spread := latest.ms - earliest.ms
 		return []clockOffset{{hostID: earliest.hostID, aheadMs: -spread}, {hostID: latest.hostID, aheadMs: spread}}
 	}
-
-	g.mu.Lock()
-	g.agreed = localTime{wallMs: majority, uptime: now.uptime}
-	g.mu.Unlock()
 
 	var skewed []clockOffset
 	for _, t := range known {

@@ -91,17 +91,25 @@ func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 	}
 }
 
-// A group may be idle from its start until a host has died and the leader's clock has jumped.
-func TestANewGroupBeginsWithTheLastAgreedTime(t *testing.T) {
+// A group may get no operation from its start until its first leader has died and another host's clock has jumped.
+// The hosts restart in between, so nothing that they kept in memory helps.
+func TestAnIdleGroupKeepsTheTimeOnWhichItsClocksAgreed(t *testing.T) {
 	for _, wrong := range []int64{-yearMs, yearMs} {
-		g, now := clockOf(3, trueTime, trueTime)
-		require.Empty(t, g.compareClocks(now))
-		now = localTime{wallMs: trueTime + wrong, uptime: now.uptime + time.Minute}
-		g.clocks.recordReading("1", trueTime+60_000, now, now)
-		g.initFrom(nil, now)
-		ms, ok := g.timeAt(now)
-		require.True(t, ok)
-		require.InDelta(t, trueTime+60_000, ms, 1000)
+		runVirtual(t, fmt.Sprint(wrong), func(t *testing.T) {
+			c := newTestCluster(t, 3, testConfig())
+			time.Sleep(5 * time.Second)
+			for _, h := range c.hosts {
+				h.stop()
+			}
+			c.hosts[1].clockAhead = time.Duration(wrong) * time.Millisecond
+			c.hosts[1].start()
+			c.hosts[2].start()
+
+			leader := c.leader(t)
+			_, err := leader.propose("first")
+			require.NoError(t, err)
+			require.InDelta(t, time.Now().UnixMilli(), leader.replica.NowMs(), 2000)
+		})
 	}
 }
 

@@ -173,15 +173,25 @@ type testHost struct {
 	// restores and fault are passed to its machine.
 	restores time.Duration
 	fault    string
-	running  bool
-	tasks    *node.Tasks
-	server   *rpc.Server
-	client   *rpc.Client
-	journal  *wal.Journal
-	node     *Groups
-	replica  *Replica
-	machine  *logMachine
+	// clockAhead is the error of its wall clock.
+	clockAhead time.Duration
+
+	running bool
+	tasks   *node.Tasks
+	server  *rpc.Server
+	client  *rpc.Client
+	journal *wal.Journal
+	node    *Groups
+	replica *Replica
+	machine *logMachine
 }
+
+type skewedClock struct {
+	node.Clock
+	ahead time.Duration
+}
+
+func (c skewedClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
 
 type testCluster struct {
 	cfg     Config
@@ -233,6 +243,7 @@ func (h *testHost) start() {
 	h.t.Helper()
 	host := nodetest.MemoryHost(h.t, h.id, &h.cluster.network)
 	host.Disk = h.disk
+	host.Clock = skewedClock{Clock: host.Clock, ahead: h.clockAhead}
 	if h.fail != nil {
 		host.Fail = h.fail
 	}

@@ -37,6 +37,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 
 		followers = r.watchFollowers(followers)
 		r.watchClocks()
+		r.recordFirstTime(ctx)
 		r.recordTime(ctx)
 		r.requestDigest(ctx)
 		r.raiseLevel(ctx)
