@@ -72,6 +72,7 @@ func upgradeWithCommands(t *testing.T, earlier, later string, risesTo int) {
 		return err == nil && status.Level == risesTo
 	})
 	clear(u.lacks)
+	u.hasRisen = true
 	u.step("the level has risen", later)
 }
 
@@ -83,6 +84,7 @@ type upgrade struct {
 	stopped                  string // a data folder of the earlier program
 	steps                    int
 	lacks                    map[int]bool // the lines that the earlier program cannot do
+	hasRisen                 bool         // the level has risen
 }
 
 // prepare makes the files that commands read.
@@ -117,9 +119,10 @@ func (u *upgrade) spare(programs ...string) (folder, address string, stop func()
 	return folder, address, stop
 }
 
-// startSpare starts a system. The later program holds its level.
+// startSpare starts a system. The later program holds its level for as long as the cluster does.
 func (u *upgrade) startSpare(program, folder, address string) (stop func()) {
-	p := startReleased(u.t, program, "dev", folder, address, fmt.Sprint("--hold-level=", program != u.earlier))
+	holdsLevel := program != u.earlier && !u.hasRisen
+	p := startReleased(u.t, program, "dev", folder, address, fmt.Sprint("--hold-level=", holdsLevel))
 	eventually(u.t, "the spare system is healthy", func() bool {
 		code, _ := u.run(program, nil, "status", "--data", folder)
 		return code == 0
@@ -147,7 +150,11 @@ func (u *upgrade) step(name string, spare ...string) {
 			stop = u.startSpare(spare[len(spare)-1], folder, address)
 			continue
 		}
+		line, whileUpgrading, differs := strings.Cut(line, " WHILE UPGRADING => ")
 		command, wanted, _ := strings.Cut(line, " => ")
+		if differs && u.earlier != binary && u.steps > 0 && !u.hasRisen {
+			wanted = whileUpgrading
+		}
 		wantedCode, pattern, _ := strings.Cut(wanted, " ")
 		prints := regexp.MustCompile(pattern)
 		code, said := u.run(u.program, prints, strings.Fields(os.Expand(command, func(v string) string {
