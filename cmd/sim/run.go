@@ -41,7 +41,9 @@ type runCommand struct {
 
 // Help is shown by sim run --help.
 func (*runCommand) Help() string {
-	return `Prints one line per seed: the verdict, the injected faults, and how many client operations were checked.
+	return `Prints one line per seed: the verdict, the injected faults, and how many client operations porcupine has checked.
+The batch exits with code 8 if that is less than 90 % of the operations with an effect in any seed.
+
 A failure leaves a directory with story.md, timeline.html, porcupine.html, history.jsonl, config.json and replay.sh. If
 --for ends a batch before it has run all --seeds, a line names the seeds that were skipped.
 
@@ -281,6 +283,7 @@ type line struct {
 	DiffersEvent *uint64              `json:"differs_at_event,omitempty"`
 	Unprepared   []outcome.Violation  `json:"unprepared,omitempty"`
 	Excuses      []outcome.Excuse     `json:"excuses,omitempty"`
+	outcome.Coverage
 }
 
 func jsonLine(r *outcome.Result, replay, kept string) line {
@@ -289,7 +292,7 @@ func jsonLine(r *outcome.Result, replay, kept string) line {
 		VirtualMs: r.VirtualTime.Milliseconds(), RealMs: r.RealTime.Milliseconds(),
 		RecoveredMs: r.RecoveredAfter.Milliseconds(), Operations: len(r.History), Events: r.Events, Injected: r.Injected,
 		Happened: r.Happened, Checked: r.Checked, Undecided: r.Undecided, Hash: fmt.Sprintf("%016x", r.Hash),
-		Replay: replay, Kept: kept, Unprepared: r.Unprepared, Excuses: r.Excuses,
+		Replay: replay, Kept: kept, Unprepared: r.Unprepared, Excuses: r.Excuses, Coverage: r.Coverage,
 	}
 	if r.Difference != nil {
 		l.DiffersEvent = &r.Difference.Index
