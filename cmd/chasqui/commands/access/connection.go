@@ -179,7 +179,8 @@ func (c *Connection) Explain(what string, err error) error {
 // refused reports whether an error of one attempt certainly means that the request had no effect.
 func refused(err error) bool {
 	var answer *smithyhttp.ResponseError
-	if errors.As(err, &answer) {
+	// The SDK also reports a request without a response as a ResponseError, with the status 0.
+	if errors.As(err, &answer) && answer.HTTPStatusCode() != 0 {
 		status := answer.HTTPStatusCode()
 		if status == http.StatusServiceUnavailable {
 			return protocol.OutcomeOf(answer.Response.Header, err.Error()) == protocol.OutcomeNotCarriedOut

@@ -69,7 +69,12 @@ func connectTo(t *testing.T, answer func(action string, entries []entry) reply) 
 		_ = json.NewEncoder(w).Encode(reply) // the client may have gone
 	}))
 	t.Cleanup(server.Close)
-	c := (&access.Service{Endpoint: server.URL, Region: access.DefaultRegion, AccessKey: access.AnyKey,
+	return connectAt(server.URL)
+}
+
+// connectAt returns a connection to an endpoint, which tries again without a pause.
+func connectAt(endpoint string) *access.Connection {
+	c := (&access.Service{Endpoint: endpoint, Region: access.DefaultRegion, AccessKey: access.AnyKey,
 		SecretKey: access.AnyKey,
 		Timeout:   10 * time.Second}).Connect(0)
 	options := c.Options()
@@ -375,4 +380,26 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 				strings.Contains(err.Error(), "1 message may have been stored anyway"), err)
 		})
 	}
+}
+
+// A request without a connection has had no effect, but an earlier attempt may have had one.
+func TestASendWithoutAConnectionHasStoredNothing(t *testing.T) {
+	var server *httptest.Server
+	server = httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if err := server.Listener.Close(); err != nil {
+			t.Error(err)
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	server.Start()
+	t.Cleanup(server.Close)
+	entries := []types.SendMessageBatchRequestEntry{{Id: aws.String("1"), MessageBody: aws.String("a")}}
+
+	_, err := sendBatch(t.Context(), connectAt(server.URL), aws.String("http://a/0/q"), entries)
+	require.ErrorContains(t, err, "no service is listening")
+	require.Equal(t, cli.ExitUnknown, cli.ExitCode(err, 0), "the server has died with the first attempt: %v", err)
+
+	_, err = sendBatch(t.Context(), connectAt(server.URL), aws.String("http://a/0/q"), entries)
+	require.ErrorContains(t, err, "no service is listening")
+	require.Equal(t, cli.ExitUnavailable, cli.ExitCode(err, 0), err)
 }
