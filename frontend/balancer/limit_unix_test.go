@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend/protocol"
 	"chasqui/node/nodetest"
 	"chasqui/node/real"
 )
@@ -109,6 +110,7 @@ func requireRefusal(t *testing.T, c *client) {
 	answer, err := http.ReadResponse(c.in, nil)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusServiceUnavailable, answer.StatusCode)
+	require.Equal(t, string(protocol.OutcomeNotCarriedOut), answer.Header.Get(protocol.OutcomeHeader))
 	text, err := io.ReadAll(answer.Body)
 	require.NoError(t, err)
 	require.Contains(t, string(text), "ServiceUnavailable")

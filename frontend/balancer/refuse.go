@@ -20,7 +20,9 @@ const (
 	// rejectionBody is the error in SQS's JSON protocol. Clients of the Query protocol cannot parse it, but retry because
 	// of the status.
 	rejectionBody = `{"__type":"com.amazonaws.sqs#ServiceUnavailable",` +
-		`"message":"The load balancer has reached its connection limit. Try again."}`
+		`"message":"The load balancer has reached its connection limit. The request was not carried out. Try again."}`
+	// rejectionOutcome is the header field that tells clients that a retry cannot store a duplicate.
+	rejectionOutcome = "Chasqui-Outcome: not-carried-out"
 )
 
 // reject sends a client the error in the background, and closes its connection. A TLS client gets no response, because
@@ -58,7 +60,7 @@ func (b *Balancer) writeUnavailable(client net.Conn) {
 		return
 	}
 	_, err := fmt.Fprintf(client, "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/x-amz-json-1.0\r\n"+
-		"Connection: close\r\nContent-Length: %d\r\n\r\n%s", len(rejectionBody), rejectionBody)
+		"%s\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", rejectionOutcome, len(rejectionBody), rejectionBody)
 	if err != nil {
 		return
 	}
