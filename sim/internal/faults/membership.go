@@ -26,6 +26,9 @@ const (
 	unheardTime = 2 * time.Second
 	// drainPatience is how long an operator waits for the drain of a host.
 	drainPatience = 20 * time.Second
+	// lastMovesTime is how long after the faulty phase an operator waits for a removal that lacks hosts. A replica needs
+	// some twelve seconds to move.
+	lastMovesTime = 30 * time.Second
 )
 
 // RuleDrained: a frontend that has said that it is about to stop gets no more new connections.
@@ -82,11 +85,33 @@ func (effects) HostRemoved() effect { return effect{begin: removeHost} }
 func removeHost(in *Injector, a *Active) bool {
 	m := a.Hosts[0]
 	m.Removing = m.Removing || !in.cluster.OperatorBusy // a busy operator does not type the command
-	in.operate(m, a.Kind, cluster.RemovePatience, func() {
+	in.operate(m, a.Kind, in.removalPatience(m), func() {
 		m.Presence = cluster.Removed
 		m.Host.Crash(world.CrashKill)
 	}, "host", "remove", m.Spec.Name)
 	return false
+}
+
+// removalPatience returns how long an operator waits for the removal of a host. If permanent faults leave too few other
+// hosts for its replicas, only the moves that began before these faults can finish. A longer wait would simulate an
+// idle cluster, and check nothing.
+func (in *Injector) removalPatience(m *cluster.Member) time.Duration {
+	s := in.Scenario
+	left := 0
+	for _, h := range s.Topology.InCell(scenario.RoleBackend, m.Spec.Cell) {
+		breaks := func(f scenario.Fault) bool {
+			host := []string{h.Name}
+			return f.Stays && f.Kind != scenario.Lag && (slices.Equal(f.On, host) || slices.Equal(f.And, host))
+		}
+		if h.Name != m.Spec.Name && !slices.ContainsFunc(s.Faults, breaks) {
+			left++
+		}
+	}
+	if left >= s.Topology.ReplicaCount() {
+		return cluster.RemovePatience
+	}
+	untilHealed := max(0, s.FaultyPhase-in.World.Now()).Round(time.Second)
+	return min(cluster.RemovePatience, untilHealed+lastMovesTime)
 }
 
 // operate runs a command about a host, and done if that succeeds. An operator does one thing at a time.
