@@ -27,6 +27,9 @@ const (
 	roundFaultsMin, roundFaultsMax = 2, 5
 	// transientRounds come before the last round, which has the faults of a small seed.
 	transientRounds = 4
+	// A fault that misses the backend hosts is drawn again up to targetRetries times. On the only balancer or frontend it
+	// would mostly just stop the requests.
+	targetRetries = 2
 	// With this many threads, a request that hangs stops only a small part of the load.
 	stormProducers, stormConsumers = 8, 6
 	stormRate                      = 30
@@ -123,12 +126,10 @@ func (d *drawer) transientRound() []Fault {
 	}
 	for range roundFaultsMin + d.random.IntN(roundFaultsMax-roundFaultsMin+1) {
 		k := oneOf(d, kinds)
-		f := Fault{Kind: k.kind, At: d.moment(firstFault, d.FaultyPhase)}
-		if k.kind.is(lasts | timed) {
-			f.For = d.lasting()
+		f := d.transientFault(k)
+		for retry := 0; retry < targetRetries && !d.hitsSlot(f); retry++ {
+			f = d.transientFault(k)
 		}
-		k.draw(d, &f)
-		f.For = min(f.For, firstFault+roundLength-f.At)
 		if !f.Stays {
 			d.Faults = append(d.Faults, f)
 		}
@@ -136,6 +137,24 @@ func (d *drawer) transientRound() []Fault {
 	d.repeat()
 	d.aim(Election, firstFault)
 	return d.Faults
+}
+
+// transientFault draws a fault that ends within its round.
+func (d *drawer) transientFault(k faultRow) Fault {
+	f := Fault{Kind: k.kind, At: d.moment(firstFault, d.FaultyPhase)}
+	if k.kind.is(lasts | timed) {
+		f.For = d.lasting()
+	}
+	k.draw(d, &f)
+	f.For = min(f.For, firstFault+roundLength-f.At)
+	return f
+}
+
+// hitsSlot reports whether a fault hits a backend host of a storm.
+func (d *drawer) hitsSlot(f Fault) bool {
+	hosts := append(d.all(RoleBackend), LeaderPrefix+witness.SlotGroup(0))
+	isHost := func(name string) bool { return slices.Contains(hosts, name) }
+	return f.Kind.is(everywhere) || slices.ContainsFunc(slices.Concat(f.On, f.And), isHost)
 }
 
 // isTransient reports whether a cluster is as before once such a fault has ended. Wrong clocks are not: their errors
