@@ -236,7 +236,7 @@ func mayHoldBack(s *scenario.Scenario, queue string) bool {
 }
 
 // searchPause is how long a FIFO queue may pause its search for a free message group, one that has no message in
-// flight. It is twice the longest visibility timeout in generated scenarios.
+// flight. It is well above the longest visibility timeout in generated scenarios.
 const searchPause = time.Minute
 
 // excusePolls adds the periods in which long polls of a queue may miss messages. searchStops are the times at which the

@@ -53,11 +53,11 @@ func TestTurnsAndOperationsNameFeaturesThatExist(t *testing.T) {
 	}
 }
 
-// Two cores run more than 200 seeds of the default mix in half an hour.
+// Two cores run more than 160 seeds of the default mix in half an hour.
 func TestEachBatchOfHalfAnHourHasAllTurns(t *testing.T) {
 	for _, first := range []uint64{1, 20270516} {
 		met := map[*turn]bool{}
-		for place := range uint64(200) {
+		for place := range uint64(160) {
 			if seed := DefaultMix().Seed(first, place); IsSmall(seed) && turnOf(seed) != nil {
 				row, s := turnOf(seed), Draw(seed)
 				met[row] = true

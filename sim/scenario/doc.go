@@ -41,7 +41,7 @@
 //   - Relapses (relapse.go). At the end, a fault hits each new leader of a Raft group, until one process has been hit
 //     twice. Liveness is checked each time.
 //   - Turns (turns.go). Every third small seed sets up the conditions that some rare rules about loss or order need,
-//     and may have more hosts, slots and features. Any 200 consecutive seeds of "make sim" have all turns.
+//     and may have more hosts, slots and features. Any 160 consecutive seeds of "make sim" have all turns.
 //
 // "sim bugs --group moments" searches for the bugs that need these seeds.
 //

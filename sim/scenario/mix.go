@@ -40,9 +40,9 @@ func (s Size) Seed(number uint64) uint64 {
 // Mix has the percentages of storms and of small seeds in a batch. The other seeds are large.
 type Mix struct{ Storms, Small int }
 
-// DefaultMix returns the mix of "make sim". Storms get about half of its CPU time. More would slow the search for bugs
+// DefaultMix returns the mix of "make sim". Storms get about 40 % of its CPU time. More would slow the search for bugs
 // in features, which storms do not have. "sim mix" measures a mix.
-func DefaultMix() Mix { return Mix{Storms: 60, Small: 26} }
+func DefaultMix() Mix { return Mix{Storms: 45, Small: 36} }
 
 // Validate returns an error unless the percentages are possible.
 func (m Mix) Validate() error {

@@ -18,6 +18,10 @@ const (
 	consumingShare = 0.55
 )
 
+// visibilitySecondsMax is the longest visibility timeout that is drawn. It outlasts an election, a restart and most
+// faults. A longer one would mainly prolong the drain, which waits until the last hidden message has returned.
+const visibilitySecondsMax = 15
+
 // Draw makes a plan at random: one to three standard queues and up to two FIFO queues (or the other way round), each
 // with its producers and consumers and perhaps a dead-letter queue, up to two keepers, and in half of the plans one
 // more queue that is purged, deleted and made anew. Some have one that delivers at most once, or a standard one that
@@ -94,7 +98,8 @@ func (d *drawing) queue(name string, exempt bool) {
 
 // attributes draws a queue's attributes.
 func (d *drawing) attributes(name string) Queue {
-	q := Queue{Name: name, VisibilitySeconds: d.pick(1, 2, 2, 3, 5, 10, 30), Partitions: d.pick(1, 1, 1, 1, 2, 4)}
+	q := Queue{Name: name, VisibilitySeconds: d.pick(1, 2, 2, 3, 5, 10, visibilitySecondsMax)}
+	q.Partitions = d.pick(1, 1, 1, 1, 2, 4)
 	if d.chance(0.15) {
 		q.DelaySeconds = 1 + d.random.IntN(3)
 	}
@@ -431,7 +436,7 @@ func (d *drawing) consumer(q *Queue) {
 		Stray:       d.perhaps(0.3, 0.1),
 	}
 	if d.chance(0.4) {
-		c.VisibilitySeconds = d.pick(1, 2, 5, 10, 30)
+		c.VisibilitySeconds = d.pick(1, 2, 5, 10, visibilitySecondsMax)
 	}
 	if c.Extend > 0 {
 		c.ExtendSeconds = d.pick(1, 3, 10)
