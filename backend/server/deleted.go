@@ -10,8 +10,8 @@ import (
 // sending to it (backend/queue/drop.go). Most deleted queues are never restored, so they get only space that live
 // queues do not need.
 
-// deletedBytesMax is the size up to which a partition of a deleted queue accepts the messages of topics.
-const deletedBytesMax = 1 << 30
+// defaultDeletedBytesMax is the size up to which a partition of a deleted queue accepts the messages of topics.
+const defaultDeletedBytesMax = 1 << 30
 
 // sendToDeleted serves MethodSendToDeleted. Beyond the limits it responds with QueueDropped, so that the topic gives
 // the messages up. An ordinary rejection would make them wait in the subscription, which in the end stops publishers.
@@ -23,7 +23,7 @@ func (s *Server) sendToDeleted(call *rpc.Call) {
 	}
 	// A retry may have been executed already, and its client must then get that result.
 	if stored := s.storedFor(&request); stored.Deleted && !request.Retry {
-		if stored.Bytes >= deletedBytesMax || !s.budget.Plan().HasSpare() {
+		if stored.Bytes >= s.deletedBytesMax || !s.budget.Plan().HasSpare() {
 			call.Reply((&queue.Result{Code: queue.QueueDropped}).Encode())
 			return
 		}

@@ -41,6 +41,7 @@ type Server struct {
 	caps                *caps.Keeper
 	rateLimits          rateLimits
 	shortages           shortages
+	deletedBytesMax     int64        // defaultDeletedBytesMax, except in tests
 	rejectedForMemory   atomic.Bool  // a command was rejected during the current memory shortage
 	queuesNearDiskShare atomic.Int64 // how many queues are near their shares of the disk
 
@@ -121,6 +122,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 		host: host, replicas: replicas, cfg: cfg, group: cfg.Replication, slots: make(map[uint16]*slot.Slot),
 		unlistedSince: make(map[uint32]time.Time), logLimiter: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
 		budget: budget.New(cfg.MaxStateBytes), readPermits: newReadPermits(),
+		deletedBytesMax: defaultDeletedBytesMax,
 	}
 	s.cfg.Backlog.Budget = s.budget
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
