@@ -229,6 +229,7 @@
 //     undecided. The pieces are still searched, but a violation can lie between them.
 //   - A FIFO message whose group, sequence number or incarnation of the queue is not certain.
 //   - The messages of a queue whose dead-letter queue Options.Queues does not name.
+//   - The messages of a standard queue to which they can return, if the receives did not ask for their SentTimestamp.
 //
 // The rules cover these too. They also check what the model cannot: that nothing is lost, what a message contains, the
 // order of a group across a move, and the progress of move tasks.

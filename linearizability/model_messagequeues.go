@@ -27,7 +27,8 @@ type trackedQueue struct {
 	exactlyOnce bool  // sends are deduplicated, and outdated receipt handles are rejected
 	delay       int64 // the shortest delay of a FIFO queue, or forever if the history shows none
 	retention   int64 // the shortest retention period
-	// unmodelled says that the queue has a dead-letter queue which options does not name.
+	// unmodelled says that the model lacks the facts to follow the queue's messages. Either the queue has a dead-letter
+	// queue which options does not name, or the receives lack the timestamps that tell the stays of a message apart.
 	unmodelled bool
 
 	tracks     []*track
@@ -220,6 +221,9 @@ func (q *trackedQueue) addReceive(op *Operation) {
 	}
 	for i := range op.Messages {
 		out := &op.Messages[i]
+		if !q.fifo && out.SentMs == 0 && q.canBeRevisited() {
+			q.unmodelled = true
+		}
 		t := q.stayOf(out)
 		r := trackReceipt{op, out}
 		t.receipts = append(t.receipts, r)

@@ -87,6 +87,24 @@ func (l *statusList) set(i int, status messageStatus) {
 	l.chunks[i/statusesPerChunk] = &chunk
 }
 
+// setAllStored is like set for each message that has been stored, but copies each chunk at most once.
+func (l *statusList) setAllStored(status messageStatus) {
+	l.chunks = slices.Clone(l.chunks)
+	for c, original := range l.chunks {
+		chunk := *original
+		for k, old := range chunk {
+			if old.phase != notStored {
+				i := c*statusesPerChunk + k
+				l.hash ^= old.hash(i) ^ status.hash(i)
+				chunk[k] = status
+			}
+		}
+		if chunk != *original {
+			l.chunks[c] = &chunk
+		}
+	}
+}
+
 func (l statusList) equal(other statusList) bool {
 	sameChunk := func(a, b *statusChunk) bool { return a == b || *a == *b }
 	return l.hash == other.hash && slices.EqualFunc(l.chunks, other.chunks, sameChunk)

@@ -47,8 +47,7 @@ func (q *trackedQueue) inSameStay(a, b *Message) bool {
 // to which the message can come again.
 func (t *track) isOverBefore(out *Message) bool {
 	q := t.queue
-	onCycle := func(origin *trackedQueue) bool { return slices.Contains(origin.upstream, origin) }
-	if q.fifo || !slices.ContainsFunc(q.upstream, onCycle) {
+	if q.fifo || !q.canBeRevisited() {
 		return false
 	}
 	repeatsCount := func(r trackReceipt) bool {
@@ -56,6 +55,13 @@ func (t *track) isOverBefore(out *Message) bool {
 	}
 	countKnown := out.ReceiveCount > 0
 	return countKnown && slices.ContainsFunc(t.receipts, repeatsCount) && t.receiveCount() >= q.settings.MaxReceives
+}
+
+// canBeRevisited reports whether a message can come to q more than once, because q lies on or after a cycle of moves.
+func (q *trackedQueue) canBeRevisited() bool {
+	return slices.ContainsFunc(q.upstream, func(origin *trackedQueue) bool {
+		return slices.Contains(origin.upstream, origin)
+	})
 }
 
 // receiveCount returns how often the message was certainly received.

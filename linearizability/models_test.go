@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/anishathalye/porcupine"
 	"github.com/stretchr/testify/require"
 )
 
@@ -19,6 +20,7 @@ func TestModelsAcceptValidHistories(t *testing.T) {
 		h, options := validHistory(seed)
 		verdict := modelsAlone(h, options)
 		require.Empty(t, verdict.Violations, "seed %d", seed)
+		require.Greater(t, 100*verdict.PorcupineOperations, 98*verdict.OperationsWithEffect, "seed %d", seed)
 		for rule, n := range verdict.Checked {
 			checked[rule] += n
 		}
@@ -69,34 +71,69 @@ func TestGivingUpIsReported(t *testing.T) {
 	h, options := validHistory(3)
 	c := newChecker(h, options)
 	windows := allWindows(h, &options)
-	windows[0] = endlessWindow()
+	windows[0].specification = undecidable{}
 	c.checkModels(windows)
 	require.True(t, c.verdict.OK(), "one is allowed")
 	require.Equal(t, 1, c.verdict.Undecided[windows[0].rule])
 
+	for i := range windows {
+		windows[i].specification = undecidable{}
+	}
 	c = newChecker(h, options)
-	c.checkModels(slices.Repeat(windows[:1], undecidedMax(0)+1))
+	c.checkModels(windows)
 	require.Equal(t, 1, c.verdict.Found[UndecidedWindows])
 	require.Contains(t, c.verdict.Violations[0].Text, "has no verdict")
 }
 
-// endlessWindow returns a window in which the search must try all subsets of many concurrent sends, because nothing
-// explains its last step.
-func endlessWindow() window {
-	const messages = 60
-	w := window{rule: PorcupineStandard, specification: &messageModel{messages: make([]modelMessage, messages)}}
-	for i := range messages {
-		w.add(nil, 0, 10, &messageStep{kind: stepStore, during: span{0, 10}, targets: []stepTarget{{message: i}}})
+// undecidable is a specification whose first step uses up the limit of the search.
+type undecidable struct{}
+
+func (undecidable) model(mayStep func() bool) porcupine.Model {
+	return porcupine.Model{
+		Init: func() any { return nil },
+		Step: func(state, _, _ any) (bool, any) {
+			for mayStep() {
+			}
+			return false, state
+		},
 	}
-	w.add(nil, 20, 30, &messageStep{kind: stepDuplicate, during: span{20, 30}, targets: []stepTarget{{}}})
-	w.end(40, &messageStep{kind: stepEnd})
-	return w
 }
 
 // A search that ends for want of steps must not be taken for one that found an answer.
 func TestTheBudgetOfAWindowEndsTheSearch(t *testing.T) {
-	w := endlessWindow()
+	const messages = 60
+	w := window{specification: &messageModel{messages: make([]modelMessage, messages)}}
+	for i := range messages { // concurrent sends, of which the search tries all subsets
+		w.add(nil, 0, 10, &messageStep{kind: stepStore, during: span{0, 10}, targets: []stepTarget{{message: i}}})
+	}
+	unexplained := &messageStep{kind: stepDuplicate, during: span{20, 30}, targets: []stepTarget{{}}}
+	w.add(nil, 20, 30, unexplained)
+	w.end(40, &messageStep{kind: stepEnd})
 	require.Equal(t, undecided, w.decide())
+}
+
+// A large window that is undecided is searched again in pieces. These find a violation, but check nothing for certain.
+func TestAnUndecidedGroupIsCutIntoPieces(t *testing.T) {
+	const messages = 3 * pieceMessages
+	var h []Operation
+	for i := range int64(messages) {
+		number := strconv.FormatInt(i+1, 10)
+		h = append(h, send(fifo, 10*i, 10*i+5, number, number))
+	}
+	overtaking := []Operation{receive(fifo, 5000, 5001, got("100", 1, "100"))}
+	for violations, h := range [][]Operation{numbered(h), numbered(h, overtaking)} {
+		c := newChecker(h, Options{})
+		queues := tracksOf(h, &c.options)
+		windows := windowsOf(h, queues, &c.options)
+		require.Len(t, windows, 1)
+		windows[0].specification = undecidable{}
+
+		c.countCoverage(queues, c.checkModels(windows))
+		require.Equal(t, violations, c.verdict.Found[PorcupineFIFO])
+		require.Empty(t, c.verdict.Undecided)
+		require.Equal(t, len(h), c.verdict.OperationsWithEffect)
+		require.Zero(t, c.verdict.PorcupineOperations)
+	}
 }
 
 // The sends were called in the reverse order of their sequence numbers, so each wrong order is tried first.

@@ -21,7 +21,8 @@ var modelMutators = []mutator{
 		return m.deliverEarly(func(q *queue) bool { return m.modelled(q, false) })
 	}},
 	{"porcupine: count a receive down", PorcupineStandard, func(m *mutation) bool {
-		return m.resetCount(func(q *queue) bool { return m.modelled(q, false) })
+		// Where a message can return, a first receive may begin its next stay.
+		return m.resetCount(func(q *queue) bool { return m.modelled(q, false) && !q.revisited })
 	}},
 	{"porcupine: accept the handle of the former holder", PorcupineFIFO, func(m *mutation) bool {
 		return m.acceptFormer(func(one *message) bool { return m.modelled(one.queue, true) && m.lined(one) })
@@ -35,12 +36,17 @@ var modelMutators = []mutator{
 		m.renumber(b, a.sequence)
 		return true
 	}},
+	{"porcupine: give a later send a lower number", PorcupineFIFO, func(m *mutation) bool {
+		end := m.known.end/ms(1) + 1
+		m.h = append(m.h, send(fifo, end, end+1, "first", lastNumber), send(fifo, end+2, end+3, "second", "1"))
+		return m.modelled(m.known.byName[fifo], true)
+	}},
 	{"porcupine: turn an answer around", PorcupineFIFO, func(m *mutation) bool {
 		return breakOne(m, m.receipts(), func(r *receipt) bool {
 			first, last := r.receive.Messages[0], r.receive.Messages[len(r.receive.Messages)-1]
 			return m.modelled(r.message.queue, true) && first.MessageID != last.MessageID && first.Group == last.Group &&
-				m.lined(r.message) && m.lined(r.message.queue.byID[first.MessageID]) &&
-				m.lined(r.message.queue.byID[last.MessageID]) &&
+				m.lined(r.message) && m.lined(r.message.queue.stay(&first)) &&
+				m.lined(r.message.queue.stay(&last)) &&
 				m.inOneWindow(first.MessageID, last.MessageID)
 		}, func(r *receipt) { slices.Reverse(m.h[r.receive.ID].Messages) })
 	}},
@@ -82,10 +88,9 @@ var modelMutators = []mutator{
 	}},
 }
 
-// modelled reports whether the models judge a queue of this kind.
+// modelled reports whether a queue is of this kind, and no purge or expiry can explain a mutant in it.
 func (m *mutation) modelled(q *queue, fifo bool) bool {
-	return q.fifo == fifo && q.exactlyOnce == fifo && q.quiet() && !expires(m, q) && q.simple() && q.retryDelayMin == 0 &&
-		len(q.pauseChanges) == 0
+	return q.fifo == fifo && q.quiet() && !expires(m, q)
 }
 
 // inOneWindow reports whether a window has both messages.

@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -131,15 +132,21 @@ var (
 	skewed  = Options{ClockBound: time.Second, StrictStandard: true}
 )
 
+// numbered returns the operations as a history: in order of Call, and with their IDs.
+func numbered(operations ...[]Operation) []Operation {
+	h := slices.Concat(operations...)
+	slices.SortStableFunc(h, func(a, b Operation) int { return cmp.Compare(a.Call, b.Call) })
+	for i := range h {
+		h[i].ID = i
+	}
+	return h
+}
+
 func runScripts(t *testing.T, scripts []script) {
 	t.Helper()
 	for _, s := range scripts {
 		t.Run(s.name, func(t *testing.T) {
-			h := slices.Clone(s.history)
-			slices.SortStableFunc(h, func(a, b Operation) int { return int(min(1, max(-1, a.Call-b.Call))) })
-			for i := range h {
-				h[i].ID = i
-			}
+			h := numbered(s.history)
 			verdict := Check(h, s.options)
 			var broken []Rule
 			for _, rule := range historyRules() {
@@ -149,7 +156,8 @@ func runScripts(t *testing.T, scripts []script) {
 			}
 			require.Equal(t, s.broken, broken, "%v", verdict.Violations)
 			if broken == nil {
-				require.Equal(t, s.disordered, Judge(h, s.options).Found[PorcupineFIFO] > 0)
+				found := Judge(h, s.options).Found
+				require.Equal(t, s.disordered, found[PorcupineFIFO]+found[PorcupineStandard] > 0)
 			}
 			for _, violation := range verdict.Violations {
 				require.NotEmpty(t, violation.Operations)

@@ -12,11 +12,12 @@ import (
 func weakJudge(weaken func(w *window)) judge {
 	return func(h []Operation, options Options) Verdict {
 		c := newChecker(h, options)
-		windows := allWindows(h, &c.options)
+		queues := tracksOf(h, &c.options)
+		windows := windowsOf(h, queues, &c.options)
 		for i := range windows {
 			weaken(&windows[i])
 		}
-		c.checkModels(windows)
+		c.countCoverage(queues, c.checkModels(windows))
 		return c.verdict
 	}
 }
