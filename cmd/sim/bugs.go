@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"chasqui/linearizability"
 	"chasqui/sim"
 	"chasqui/sim/bugs"
 	"chasqui/sim/report"
@@ -24,6 +25,7 @@ type bugsCommand struct {
 	Group     string        `help:"Search for the bugs of this group with random seeds, including bugs that have a test." placeholder:"NAME"`
 	Day       *uint64       `help:"Run only the bugs that are due on the day with this number. Any 14 consecutive days cover all bugs."`
 	EverySeed bool          `help:"Also run the seeds that lack a feature or a fault that the bug needs."`
+	Porcupine bool          `help:"Count a bug as found only if porcupine catches it, and ignore all other checkers."`
 	List      bool          `help:"Only list the bugs, each with its component and the rule or test that must catch it."`
 	Markdown  bool          `help:"Only print a table of the bugs in Markdown."`
 	Source    string        `help:"Source directory of chasqui, into which the bugs are injected." default:"." type:"path"`
@@ -60,6 +62,7 @@ Examples:
     sim bugs acknowledge-before-fsync
     sim bugs --cpu 3m -o json > hunt.jsonl
     sim bugs --group undone
+    sim bugs --group model --porcupine
     sim bugs --skip-found hunt.jsonl`
 }
 
@@ -75,7 +78,7 @@ type hunted struct {
 	Faults []string `json:"faults,omitempty"`
 	// Unplanted says that this run breaks the rule without the bug too, so it does not count. Only groups are checked.
 	Unplanted bool `json:"unplanted,omitempty"`
-	// Breach is the first violation of that run.
+	// Breach is the first violation of that run that counts as finding the bug.
 	Breach string `json:"breach,omitempty"`
 	Seeds  int    `json:"seeds"`
 	Seed   uint64 `json:"seed,omitempty"` // that found it
@@ -286,11 +289,11 @@ func foundIn(file string) (map[string]bool, error) {
 
 func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
 	switch {
-	case c.grouped != nil && bug.Rule == "":
+	case (c.grouped != nil || c.Porcupine) && bug.Rule == "":
 		return &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Test, Shows: "only a test"}, nil
 	case c.grouped != nil:
 		return c.runSeeds(c.grouped.with(bug.Name), bug)
-	case bug.Test != "":
+	case bug.Test != "" && !c.Porcupine:
 		return c.test(bug)
 	case includes(c.shared, bug):
 		return c.runSeeds(c.nightly.with(bug.Name), bug)
@@ -303,6 +306,12 @@ func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
 	return c.runSeeds(program, bug)
 }
 
+// porcupineRules are the rules that porcupine reports. Its search uses no result of another checker.
+var porcupineRules = []string{
+	string(linearizability.PorcupineFIFO), string(linearizability.PorcupineStandard),
+	string(linearizability.PorcupineMetadata),
+}
+
 // runSeeds hunts a bug that a program has.
 func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err error) {
 	hunt := sim.Hunt{Rules: bug.Rules(), First: c.First, CPU: c.CPU, Workers: c.Workers, Stuck: stuck}
@@ -313,6 +322,10 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		hunt.Needs, hunt.Features = bug.Needs, bug.Features
 	}
 	h := &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Rule, Shows: "drawn seeds"}
+	if c.Porcupine {
+		hunt.Rules = porcupineRules
+		h.Meant = "porcupine"
+	}
 	if bug.Scenario != "" {
 		h.Shows = "scenario " + bug.Scenario
 		if hunt.Draw, err = scenario.NamedDraw(bug.Scenario); err != nil {
@@ -329,7 +342,11 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 	}
 	h.Seeds, h.CPUMs, h.Rules = catch.Seeds, catch.CPU.Milliseconds(), slices.AppendSeq([]string{}, maps.Keys(catch.Other))
 	slices.Sort(h.Rules)
+	isExpected := func(rule string) bool { return slices.Contains(bug.Rules(), rule) }
 	for _, other := range catch.Others {
+		if c.Porcupine && slices.ContainsFunc(other.Rules(), isExpected) {
+			continue // it shows the injected bug, and not a real one
+		}
 		folder := filepath.Join(c.Keep, fmt.Sprintf("%s-seed-%d", bug.Name, other.Scenario.Seed))
 		if err := report.Write(folder, other, replayWith(folder, planted)); err != nil {
 			return nil, fmt.Errorf("save the run: %w", err)
@@ -350,8 +367,11 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 			catch = control // the run to look at
 		}
 	}
-	if all := catch.Found.Violations; len(all) > 0 {
-		h.Breach = all[0].Text
+	for _, v := range catch.Found.Violations {
+		if slices.Contains(hunt.Rules, v.Rule) {
+			h.Breach = v.Text
+			break
+		}
 	}
 	for _, f := range catch.Found.Happened {
 		if slices.Contains(bug.Needs, string(f.Kind)) {

@@ -53,6 +53,11 @@
 //
 // "Group: schedule" marks bugs in the turns and the rotation of scheduled backups.
 //
+// "Group: model" marks one or two bugs for each feature in porcupine's model: dead letters, redrives, retry delays,
+// pauses, at most once and exactly once. Porcupine must catch each of them without the other checkers:
+//
+//	bin/sim bugs --group model --porcupine
+//
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions. A seed counts only if it passes the
 // rule with all switches off. "sim replay DIR --bug undone" replays such a control run of the group undone.
