@@ -184,6 +184,17 @@ func TestTheHoldsOfAReceiveEndTogether(t *testing.T) {
 	)
 }
 
+// An optional step that never happened waits for the removal of its message, so the window needs that purge.
+func TestALostRequestBeforeAPurge(t *testing.T) {
+	beginning := []Operation{
+		send(fifo, 0, 5, "a", "1"), receive(fifo, 10, 20, got("a", 1, "1")),
+		operation(PurgeQueue, fifo, 50_000, 50_010, nil),
+	}
+	runEndings(t, nil, beginning,
+		allowed("a delete that came too late", remove(fifo, 40_000, 40_010, "a", 1, unanswered)),
+	)
+}
+
 func TestModelAfterADeletionWithoutAResponse(t *testing.T) {
 	beginning := []Operation{
 		send(fifo, 0, 5, "a", "7"), receive(fifo, 10, 20, got("a", 1, "7")),
