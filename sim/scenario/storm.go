@@ -124,7 +124,11 @@ func (d *drawer) transientRound() []Fault {
 			}
 		}
 	}
-	for range roundFaultsMin + d.random.IntN(roundFaultsMax-roundFaultsMin+1) {
+	count := roundFaultsMin + d.random.IntN(roundFaultsMax-roundFaultsMin+1)
+	if d.Topology.Together { // each fault then hits all roles at once
+		count /= 2
+	}
+	for range count {
 		k := oneOf(d, kinds)
 		f := d.transientFault(k)
 		for retry := 0; retry < targetRetries && !d.hitsSlot(f); retry++ {
