@@ -88,8 +88,12 @@ func (d *Disk) Restore(image *Image) {
 }
 
 // Put writes a file, all of it durable, as an operator who prepares the host does. It replaces a file of that name,
-// and makes its folder.
+// and makes its folder. It may use the space that Full has taken away, like the blocks that are reserved for root.
 func (d *Disk) Put(name string, data []byte) error {
+	if d.full {
+		d.stored.SetCapacity(d.cfg.CapacityBytes)
+		defer d.stored.SetCapacity(d.capacity)
+	}
 	dir := path.Dir(name)
 	if dir != "." {
 		if err := d.stored.MakeDir(dir); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -138,6 +138,10 @@ var ruleWords = map[string]string{
 	"revoked-key":       "The cluster must reject a host key soon after it is revoked.",
 	"clock-returns": "A single machine whose clock jumps ahead and returns must lose no message, " +
 		"and must report a time that stays ahead.",
+	"adoption-keeps": "The adoption of a data directory of chasqui dev must complete after any crash, " +
+		"and must keep every acknowledged message.",
+	"declared-queues-exist": "A machine that says that it is ready must have its declared queues with their settings, " +
+		"and a restart must lose none of their messages.",
 	"queues-listed": "After the faults end, ListQueues must return every queue that no client has deleted.",
 
 	"memory-bounded":    "No backlog may push a host far above its memory limit.",

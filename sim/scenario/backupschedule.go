@@ -44,7 +44,7 @@ func scheduledBackups() feature {
 	return feature{
 		name:   scheduledBackupsName,
 		about:  "the machines take turns making backups to one destination, and delete old backups",
-		stream: "backup-turns", chance: 0.4, draw: (*drawer).backupSchedule, turnsKnobs: true,
+		stream: "backup-turns", chance: 0.2, draw: (*drawer).backupSchedule, turnsKnobs: true,
 		needs: "topology.together, and no release, whose lease of the turn cannot be shortened",
 		fits:  func(s *Scenario) bool { return s.Topology.Together && !s.hasRelease() },
 		has:   func(s *Scenario) bool { return s.BackupSchedule != nil },

@@ -16,7 +16,7 @@ const nearThird, farThird = time.Millisecond, 20 * time.Millisecond
 
 func tiebreaker() feature {
 	return feature{name: "tiebreaker", about: "two machines are in two data centers, and the third is a tiebreaker",
-		stream: "places", chance: 0.4, staysSmall: true, has: func(s *Scenario) bool { return s.Topology.Tiebreaker },
+		stream: "places", chance: 0.2, staysSmall: true, has: func(s *Scenario) bool { return s.Topology.Tiebreaker },
 		needs: "three machines in three zones, without virtual IPs",
 		fits: func(s *Scenario) bool {
 			t := &s.Topology
@@ -104,13 +104,13 @@ func (d *drawer) lay(layouts ...layout) {
 
 // layouts draws 2+1, 2+2, 2+1+1 or 2+2+1 backend hosts.
 func layouts() feature {
-	return feature{stream: "sites", chance: 0.08, when: hasSingleRoles,
+	return feature{stream: "sites", chance: 0.14, when: hasSingleRoles,
 		draw: func(d *drawer) { d.lay(layout{3, 2, ""}, layout{4, 2, ""}, layout{4, 3, ""}, layout{5, 3, ""}) }}
 }
 
 func fiveReplicas() feature {
 	return feature{name: "five-replicas", about: "each slot has five replicas, on 2+2+1, 3+2+1, 3+2 or 3+3 hosts",
-		stream: "replicas", chance: 0.06, when: hasSingleRoles, staysSmall: true,
+		stream: "replicas", chance: 0.1, when: hasSingleRoles, staysSmall: true,
 		draw: func(d *drawer) {
 			d.Topology.Replicas = replicasMax
 			d.lay(layout{5, 3, ""}, layout{6, 3, RoleBackend + "-6=0"}, layout{5, 2, ""}, layout{6, 2, ""})
@@ -132,7 +132,7 @@ func (f *Fault) killsBackend() bool {
 // unevenZones lets a host die whose replicas can only go to another zone.
 func unevenZones() feature {
 	return feature{name: "uneven-zones", about: "a backend host dies, and its replacement could give a zone a majority",
-		chance: 0.6, staysSmall: true,
+		chance: 0.9, staysSmall: true,
 		when: func(s *Scenario) bool { return s.hasUnevenZones() && len(s.Faults) > 0 },
 		draw: func(d *drawer) {
 			if slices.ContainsFunc(d.Faults, d.takesCopy) {

@@ -214,7 +214,7 @@ func (d *drawer) metadata() {
 	if !d.Topology.HasHostKeys() || len(d.Faults) == 0 || d.MovesHosts() || !d.disksStay() {
 		return
 	}
-	if d.Topology.Together && d.random.IntN(2) == 0 {
+	if d.Topology.Together && d.random.IntN(4) > 0 {
 		return
 	}
 	d.addMetadataReplacement()

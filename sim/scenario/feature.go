@@ -38,7 +38,7 @@ type feature struct {
 	remove func(s *Scenario)
 	// staysSmall keeps the feature in each small seed that happens to draw it, because it is a fault or saves hosts.
 	staysSmall bool
-	// isCommon marks a feature that stays small, and that so many seeds have that no small seed picks it or counts it.
+	// isCommon marks a feature that so many small seeds have anyway that none picks it or counts it.
 	isCommon bool
 
 	list func(s *Scenario) *[]string // see listed

@@ -6,16 +6,19 @@ import (
 	"time"
 )
 
+const adoptionName, declaredQueuesName = "adoption", "declared-queues"
+
 // features has what a seed can add to a plain cluster under load, in the order of the draw. A row sees what the rows
 // above it have drawn. A new row with a stream of its own leaves the other draws of all seeds as they are.
 var features = []feature{
 	// The cluster and its faults.
 	{remove: (*Scenario).removeSlots},
 	{name: "serve", about: "each machine has all roles, and the machines bootstrap the cluster themselves",
-		stream: "together", chance: 0.15, draw: func(d *drawer) { d.Topology.Together = true },
+		chance: 0.48, draw: func(d *drawer) { d.Topology.Together = true },
 		needs: "hosts that make their own keys: topology.together excludes secured",
 		fits:  func(s *Scenario) bool { return !s.Topology.Secured },
-		has:   func(s *Scenario) bool { return s.Topology.Together }, remove: (*Scenario).removeServe, staysSmall: true},
+		has:   func(s *Scenario) bool { return s.Topology.Together }, remove: (*Scenario).removeServe,
+		staysSmall: true, isCommon: true},
 	{name: "backlog", about: "only a few messages of a partition are in memory", chance: 0.6, draw: (*drawer).backlog,
 		has: func(s *Scenario) bool { return s.Topology.OpenMessages > 0 }, remove: (*Scenario).removeBacklog},
 	{name: "virtual-ips", about: "an administrator gives the balancers their addresses",
@@ -33,11 +36,11 @@ var features = []feature{
 		stream: "access", chance: 0.5, draw: func(d *drawer) { d.Topology.Protected = true },
 		has:    func(s *Scenario) bool { return s.Topology.Protected },
 		remove: func(s *Scenario) { s.Topology.Protected = false }},
-	// The chance is low, because a handshake takes a simulated host 100 times as long as a real one.
-	{name: "host-keys", about: "hosts authenticate each other by their keys; with single roles, " +
-		"a thief has a balancer's key",
-		stream: "keys", chance: 0.1, draw: func(d *drawer) { d.Topology.Secured = !d.Topology.Together },
+	{name: "host-keys", about: "hosts authenticate each other by their keys, as with serve or stolen-key", isCommon: true,
 		has: func(s *Scenario) bool { return s.Topology.HasHostKeys() }, remove: (*Scenario).removeHostKeys},
+	{name: "stolen-key", about: "hosts with single roles have keys, and a thief has a balancer's key",
+		stream: "keys", chance: 0.17, when: hasSingleRoles, draw: func(d *drawer) { d.Topology.Secured = true },
+		has: func(s *Scenario) bool { return s.Topology.Secured }, remove: (*Scenario).removeHostKeys},
 	{name: "cells", about: "the cluster has several cells", chance: 0.2, draw: (*drawer).cells,
 		when: func(s *Scenario) bool { return s.Topology.Replicas == 0 },
 		has:  func(s *Scenario) bool { return s.Topology.Cells > 1 }, remove: (*Scenario).removeCells},
@@ -143,9 +146,9 @@ var features = []feature{
 		needs: "three replicas, on backend hosts or on bootstrap hosts of which one can be replaced",
 		fits:  (*Scenario).canLoseHosts}),
 	loss(feature{name: LossCatalog, about: "two metadata hosts lose their disks, and the status must warn",
-		chance: 0.08, needs: "three metadata hosts that stay, with single roles", fits: (*Scenario).canLoseCatalog}),
+		chance: 0.14, needs: "three metadata hosts that stay, with single roles", fits: (*Scenario).canLoseCatalog}),
 	loss(feature{name: LossMetadataHost, about: "a metadata host is lost, and a host with another name replaces it",
-		chance: 0.4, needs: "hosts with keys, and no shards", fits: (*Scenario).canLoseMetadataHost}),
+		chance: 0.25, needs: "hosts with keys, and no shards", fits: (*Scenario).canLoseMetadataHost}),
 	loss(feature{name: LossDispensable, about: "a host or a zone is destroyed as soon as chasqui reports that it can " +
 		"survive that",
 		chance: 0.3, draw: (*drawer).twoZones, needs: "no fault " + string(BacklogRot),
@@ -181,6 +184,11 @@ var features = []feature{
 
 	// Workloads of one file. The manual's example has no chance, so only a scenario that names it runs it.
 	namedWorkload(feature{name: "queue-list", about: "a client lists the queues"}),
+	namedWorkload(feature{name: adoptionName, chance: 0.1,
+		about: "beside the cluster, serve adopts the data directory of dev, and crashes at the steps of that"}),
+	namedWorkload(feature{name: declaredQueuesName, about: "each machine creates queues from a file at each start",
+		chance: 0.4, needs: "topology.together, and no release, whose simulated binary lacks --queues",
+		fits: func(s *Scenario) bool { return s.Topology.Together && !s.hasRelease() }}),
 	namedWorkload(feature{name: wrongClock, about: "in the end, the clock of a single machine jumps ahead and returns",
 		needs: "a single machine that does not grow, and a console",
 		fits: func(s *Scenario) bool {

@@ -109,7 +109,7 @@ const (
 // liveness draws the ending.
 func (d *drawer) liveness() {
 	chance := d.random.Float64()
-	if d.Topology.Together { // few seeds have such machines, and there a broken link also separates frontends from leaders
+	if d.Topology.Together { // there a broken link also separates frontends from leaders
 		chance /= 2
 	}
 	switch {

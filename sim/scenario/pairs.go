@@ -75,7 +75,8 @@ var apart = []struct {
 	{"lost-dispensable", "backlog-rot", "no scan during a run finds corruption that is in every copy"},
 	{"tiebreaker", "virtual-ips stale-vip no-peer", "machines that share a virtual IP are in one zone"},
 	{"tiebreaker", "lost-catalog", "chasqui refuses to continue without two of its first three machines"},
-	{"five-replicas uneven-zones", "serve tiebreaker outer-links", "they are generated only for hosts with single roles"},
+	{"five-replicas uneven-zones stolen-key", "serve tiebreaker outer-links",
+		"they are generated only for hosts with single roles"},
 	{"uneven-zones", "calm lost-keyring", "its host stays dead, and these endings begin when all faults have ended"},
 	{"uneven-zones", "metadata-replaced", "its host stays dead, and after a replacement no backend host may be missed"},
 	{"five-replicas", "cells cell-removed lost-cell", "additional cells have three backend hosts"},
@@ -88,9 +89,11 @@ const lacksKnobs = "the durations and limits of a release cannot be reduced"
 // ofBackups are features that only runs with backups have.
 var ofBackups = []string{IncidentStall, IncidentCopy, IncidentDamage, IncidentLoss, IncidentUsed, "retired-key"}
 
-// needsServe reports whether a feature or a kind of fault belongs to scheduled backups, which only serve makes.
+// needsServe reports whether a feature or a kind of fault belongs to scheduled backups or to declared queues. Only
+// serve has these, and not in a release.
 func needsServe(name string) bool {
-	return name == scheduledBackupsName || slices.Contains(destinationFaults, FaultKind(name))
+	return name == scheduledBackupsName || name == declaredQueuesName ||
+		slices.Contains(destinationFaults, FaultKind(name))
 }
 
 func whyApart(a, b string) string {
@@ -98,7 +101,7 @@ func whyApart(a, b string) string {
 		return whyApart(b, a)
 	}
 	if needsServe(a) && b == "release" {
-		return lacksKnobs
+		return "the simulated binary of a release has no knobs and no --queues"
 	}
 	if needsServe(a) {
 		return whyApart("serve", b)

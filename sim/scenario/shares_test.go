@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -9,12 +8,17 @@ import (
 
 // TestSeedsRunWhatUsersRun checks the share of the seeds of each size that have the features of a usual deployment.
 func TestSeedsRunWhatUsersRun(t *testing.T) {
-	const seeds, tolerance = 400, 0.07
-	wanted := map[string]float64{earlySpillName: 1.0 / 3}
-	for size, first := range map[string]uint64{"large": 1, "small": SmallSeeds + 1} {
+	const seeds, tolerance = 1000, 0.07
+	firstSeeds := map[string]uint64{"large": 1}
+	if !testing.Short() { // each of these takes many candidates to draw
+		firstSeeds["small"] = SmallSeeds + 1
+		firstSeeds["storm"] = StormSeeds + 1
+	}
+	wanted := map[string]float64{"serve": 0.5, earlySpillName: 1.0 / 3}
+	for size, first := range firstSeeds {
 		shares := map[string]float64{}
 		for seed := first; seed < first+seeds; seed++ {
-			for _, name := range slices.Compact(Draw(seed).Features()) {
+			for _, name := range Draw(seed).Features() {
 				shares[name] += 1.0 / seeds
 			}
 		}

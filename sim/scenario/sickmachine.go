@@ -22,7 +22,7 @@ func (s *Scenario) joiners() (names []string) {
 
 // moreMachines lets a cluster of "serve" grow to four or five machines.
 func moreMachines() feature {
-	return feature{stream: "machines", chance: 0.35,
+	return feature{stream: "machines", chance: 0.2,
 		when: func(s *Scenario) bool { return s.Topology.Together && !s.MovesHosts() && s.disksStay() },
 		draw: func(d *drawer) {
 			d.Topology.Spares = 1 + d.random.IntN(2)

@@ -65,6 +65,10 @@ var turns = []turn{
 	{features: []string{LossDispensable, "backlog"}},
 	// metadata-replaced
 	{features: []string{"host-keys"}, tune: (*drawer).replaceMetadata},
+	// backup-remains, backups-resume
+	{features: []string{scheduledBackupsName}},
+	// declared-queues-exist, adoption-keeps
+	{features: []string{declaredQueuesName, adoptionName}, tune: (*drawer).stopLeaders},
 }
 
 // turnOf returns the turn of a small seed, or nil.
@@ -100,6 +104,9 @@ func (t *turn) draw(seed uint64) *Scenario {
 	}
 	if t.tune != nil {
 		t.tune(d)
+	}
+	if d.BackupSchedule != nil && d.aimAtSchedule() {
+		return d.Scenario
 	}
 	if t.during == "" {
 		return d.sharpen(small)

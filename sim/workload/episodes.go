@@ -136,18 +136,23 @@ func (r *Run) startEpisodes() {
 		r.start(EpisodePrefix+string(kind), &Queue{Name: EpisodePrefix + string(kind), Exempt: true}, func(t *thread) {
 			defer r.ended(&r.movers)
 			t.drains = true
-			t.client.tried = func(action string, succeeded bool) {
-				if r.tried(action, succeeded); slices.Contains([]string{"SendMessage", "Publish", "Subscribe"}, action) {
-					r.locked(func() { r.unrecordedMessages += 3 }) // a message passes three queues at most
-				}
-			}
+			t.client.tried = r.triedUnrecorded
 			t.env.Sleep(t.jitter(episodeStart))
 			kind.row().run(&episode{thread: t, kind: kind, patience: episodePatience})
 		})
 	}
 }
 
-// EpisodeMessages returns how many messages all queues together can have stored for episodes and for Network.Trial.
+// triedUnrecorded counts a request that is in no history.
+func (r *Run) triedUnrecorded(action string, succeeded bool) {
+	r.tried(action, succeeded)
+	if slices.Contains([]string{"SendMessage", "Publish", "Subscribe"}, action) {
+		r.locked(func() { r.unrecordedMessages += 3 }) // a message passes three queues at most
+	}
+}
+
+// EpisodeMessages returns how many messages all queues together can have stored for episodes, for Network.Trial and
+// for Run.Call.
 func (r *Run) EpisodeMessages() (most int) {
 	r.locked(func() { most = r.unrecordedMessages })
 	return most

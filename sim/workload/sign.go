@@ -84,6 +84,18 @@ func Call(env Env, name, endpoint string, key *Key, action string, request any, 
 	return newClient(env, randomNow(env, name), endpoint).once(key, action, body, wait)
 }
 
+// Call is like the function Call, but Requests and EpisodeMessages count the request. So it may send and receive
+// messages before checkers compare the cluster's counts with those of the clients.
+func (r *Run) Call(env Env, name, endpoint string, key *Key, action string, request any) ([]byte, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, fmt.Errorf("encode a request: %w", err)
+	}
+	c := newClient(env, randomNow(env, name), endpoint)
+	c.tried = r.triedUnrecorded
+	return c.once(key, action, body, 0)
+}
+
 // CallSTS is Call for an action of STS.
 func CallSTS(env Env, name, endpoint string, key *Key, form url.Values) ([]byte, error) {
 	c := newClient(env, randomNow(env, name), endpoint)

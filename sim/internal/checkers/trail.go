@@ -86,7 +86,8 @@ func (c *Trail) Check() error {
 			made++
 		}
 		queue := e.RequestParameters.QueueName
-		if slices.Contains(unknown, queue) || strings.HasPrefix(queue, workload.EpisodePrefix) { // topics name none
+		hasPrefix := strings.HasPrefix(queue, workload.EpisodePrefix) || strings.HasPrefix(queue, cluster.DeclaredPrefix)
+		if slices.Contains(unknown, queue) || hasPrefix { // topics name none
 			continue
 		}
 		// The host that rebalances asks a shard as any caller does, and so leaves a record.

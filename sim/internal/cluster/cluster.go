@@ -2,7 +2,8 @@
 // does not depend on faults or workloads. They call this package, and get its events through [Hooks].
 //
 // Reading order: cluster.go, member.go (one host), supervisor.go (starts and exits), logs.go, console.go (commands),
-// mistakes.go, machines.go (chasqui serve), versions.go, files.go, destination.go (scheduled backups).
+// mistakes.go, machines.go (chasqui serve), versions.go, files.go, destination.go (scheduled backups),
+// standalone.go (a machine outside of the cluster).
 package cluster
 
 import (
@@ -66,6 +67,10 @@ type Hooks struct {
 	Applied []func(m *Member, fields map[string]string)
 	// Logged get the fields of each other log line.
 	Logged []func(m *Member, fields map[string]string)
+	// Starting are told when a machine of "chasqui serve" is about to start, and return further arguments for it.
+	Starting []func(m *Member) (args []string)
+	// Announced are told when such a machine prints that it is ready for clients.
+	Announced []func(m *Member)
 	// Typed are told when an operator begins a command that changes something.
 	Typed []func()
 	// BackupChanged are told of each change that a machine makes in the Destination, and DestinationEmptied of a fault

@@ -102,13 +102,19 @@ func (f *Files) setting(name string) string {
 	return settingsFolder + "/" + name
 }
 
+// PutSetting writes a file of settings on a machine, and returns its path there.
+func (f *Files) PutSetting(m *Member, name string, content []byte) string {
+	f.cluster.Put(m.Files, m.Spec.Name, map[string][]byte{f.setting(name): content})
+	return "/data/" + f.setting(name)
+}
+
 // FrontendFiles returns the files that a host needs for the role of a frontend.
 func (f *Files) FrontendFiles(p scenario.Host) map[string][]byte {
 	files, t := map[string][]byte{}, &f.Scenario.Topology
 	if !p.Has(scenario.RoleFrontend) {
 		return files
 	}
-	if f.providesKeyring() {
+	if f.ProvidesKeyring() {
 		files[f.setting(KeyringName)] = f.LatestKeyring
 	}
 	if t.Protected {
@@ -123,8 +129,8 @@ func (f *Files) FrontendFiles(p scenario.Host) map[string][]byte {
 	return files
 }
 
-// providesKeyring reports whether the operator makes the keyring. Otherwise "chasqui serve" makes one.
-func (f *Files) providesKeyring() bool {
+// ProvidesKeyring reports whether the operator makes the keyring. Otherwise "chasqui serve" makes one.
+func (f *Files) ProvidesKeyring() bool {
 	return f.Scenario.Topology.Protected || f.Scenario.Topology.Together && f.Scenario.BackupEvery > 0
 }
 

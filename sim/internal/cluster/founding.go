@@ -21,6 +21,10 @@ const ruleFounded = "founded-together"
 const (
 	// tokenPrefix begins a token.
 	tokenPrefix = "chasqui-join."
+	// ReadyPrefix begins the line with which "chasqui serve" and "chasqui dev" say that clients can use them.
+	ReadyPrefix = "chasqui is ready at "
+	// DeclaredPrefix begins the names of the queues that machines create from their queue files.
+	DeclaredPrefix = "declared-"
 	// tokenPause is how long the others wait before they look for the token again.
 	tokenPause = 100 * time.Millisecond
 )
@@ -56,11 +60,14 @@ func (c *Cluster) serveLine(m *Member) []string {
 	if !t.Protected {
 		args = append(args, "--auth=off", "--allow-anyone")
 	}
-	if c.Files.providesKeyring() && !m.Spec.Tiebreaker {
+	if c.Files.ProvidesKeyring() && !m.Spec.Tiebreaker {
 		args = append(args, "--keyring=/data/"+c.Files.setting(KeyringName))
 	}
 	if m.Rejoin && !m.Invited {
 		args = append(args, "--rejoin")
+	}
+	for _, starting := range c.Hooks.Starting {
+		args = append(args, starting(m)...)
 	}
 	return slices.Concat(args, catalogArgs(t), replicaArgs(t), c.scheduleArgs())
 }
@@ -92,6 +99,10 @@ func (c *Cluster) observeFounding(m *Member, line string, fields map[string]stri
 	switch {
 	case strings.HasPrefix(line, tokenPrefix):
 		c.token = line
+	case strings.HasPrefix(line, ReadyPrefix):
+		for _, announced := range c.Hooks.Announced {
+			announced(m)
+		}
 	case fields["msg"] == "confirmed the keys of the founders":
 		m.confirmed = true
 	case fields["msg"] == "metadata host serves" && !c.Scenario.Topology.Alone():

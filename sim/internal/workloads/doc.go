@@ -111,6 +111,15 @@
 // No message may expire, the timestamps must be right after the large jump, and the status must report the small one.
 // It ends the seeds in which the machine stays alone, and does not wait for the hour after which expiry resumes.
 //
+// Adoption (adoption.go) runs "chasqui dev" on a machine beside the cluster, and then "serve --adopt-dev". It cuts the
+// power or kills the process at about half of the steps of the adoption, and sometimes returns to dev in between. The
+// adoption must complete, with all acknowledged messages and without the deleted ones. The machine has two queues, no
+// topics, no access keys, and no other faults.
+//
+// Declared queues (declared.go) gives each machine a queue file that changes at each start. As soon as the machine
+// says that it is ready, in its output or at /readyz, it must have these queues with their settings. Their messages
+// must survive the restarts. It declares no topics, does not use --compat, and ends before the finales.
+//
 // Losses (package loss) checks that only what an operator has given up is lost or redelivered. Afterwards the queues
 // must work, and the status must have no new problem. It checks only its own queues, and destroys nothing unless the
 // cluster is healthy. The audit ends where something is given up.

@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -57,13 +58,32 @@ func TestDrawnEndingsSpareAMajority(t *testing.T) {
 				peers[sort] = append(peers[sort], &cluster.Member{Spec: h})
 			}
 		}
-		for _, hosts := range peers {
+		groups := slices.Collect(maps.Values(peers))
+		// Two machines that have joined each lose a link, but a group has only three of the five machines.
+		if slices.Contains(s.Features(), "outer-links") {
+			groups = groupsOfThree(groups)
+		}
+		for _, hosts := range groups {
 			require.True(t, slices.ContainsFunc(hosts, func(outsider *cluster.Member) bool {
 				core := slices.DeleteFunc(slices.Clone(hosts), func(m *cluster.Member) bool { return m == outsider })
 				return !slices.ContainsFunc(core, func(m *cluster.Member) bool { return faults.reach(m, core) < len(core) })
 			}), "seed %d: %v", seed, faults)
 		}
 	}
+}
+
+// groupsOfThree returns each choice of three hosts from one of some lists.
+func groupsOfThree(lists [][]*cluster.Member) (groups [][]*cluster.Member) {
+	for _, hosts := range lists {
+		for a := range hosts {
+			for b := range a {
+				for c := range b {
+					groups = append(groups, []*cluster.Member{hosts[a], hosts[b], hosts[c]})
+				}
+			}
+		}
+	}
+	return groups
 }
 
 func TestAFrontendMustServeInTimeAndKeepServing(t *testing.T) {
