@@ -72,12 +72,15 @@ func Compile(source, out string, environment []string, flags ...string) error {
 
 // Sources returns the files of Go that the program for the simulator has from the product's folder, as they are called
 // there. source is that folder's absolute path.
-func Sources(source string) (files []string, err error) {
+func Sources(source string) (files []string, err error) { return sourcesFor(source, ForSimulator) }
+
+// sourcesFor is Sources for the system that some variables of the environment name.
+func sourcesFor(source string, system []string) (files []string, err error) {
 	const format = `{{if .Module}}{{$d := .Dir}}{{range .GoFiles}}{{$d}}/{{.}}
 {{end}}{{end}}`
 	list := exec.Command("go", "list", "-deps", "-f", format, "./cmd/chasqui")
 	list.Dir = source
-	list.Env = append(list.Environ(), ForSimulator...) // with PWD, so that the paths begin with source
+	list.Env = append(list.Environ(), system...) // with PWD, so that the paths begin with source
 	listed, err := list.Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the source files: %w", err)
