@@ -80,12 +80,12 @@ func requireShutOut(t *testing.T, program, command, folder, address string) {
 	p := launchReleased(t, program, command, folder, address)
 	eventually(t, "it refuses the folder", func() bool {
 		said := p.Output()
-		if command == "up" {
+		if command == "up" { // later releases check the directories themselves, and earlier ones leave that to the hosts
 			text, err := os.ReadFile(filepath.Join(folder, "logs", "metadata-1.log"))
 			if err != nil {
 				return false
 			}
-			said = string(text)
+			said += string(text)
 		}
 		// A version that knows levels names them.
 		return strings.Contains(said, "identity has format") || strings.Contains(said, "which a program of level")
