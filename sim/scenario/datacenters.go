@@ -85,7 +85,8 @@ func (s *Scenario) endWithDataCenters() *Scenario {
 		s.Liveness = d.faultsBefore(d.random.IntN(faultsBeforeMax))
 		s.Liveness.Staying = []Fault{d.betweenDataCenters(d.storing(), Cut, CutOneWay, Power)}
 	}
-	if d.random.IntN(2) == 0 && !s.Loses(LossDispensable) && s.canLoseDispensable() {
+	excludesLosses := s.Shortage != nil && s.Shortage.Resident == ShapeDeduplication // see ResidentShapes
+	if d.random.IntN(2) == 0 && !s.Loses(LossDispensable) && s.canLoseDispensable() && !excludesLosses {
 		s.Losses = append(s.Losses, LossDispensable)
 	}
 	return s

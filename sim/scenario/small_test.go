@@ -73,3 +73,13 @@ func TestABatchSizeGoesWithItsFunction(t *testing.T) {
 		require.False(t, edge.BatchSize > 0 && edge.Format == "", "%+v", edge)
 	}
 }
+
+func TestTwoDataCentersAddNoLossToAShortageThatExcludesIt(t *testing.T) {
+	for seed := range uint64(20) {
+		s := Steady()
+		s.Seed, s.Topology.Together, s.Topology.Tiebreaker, s.Topology.Consoles = seed, true, true, 1
+		s.Shortage = &Shortage{Resident: ShapeDeduplication}
+		require.True(t, s.canLoseDispensable())
+		require.Empty(t, s.endWithDataCenters().Losses)
+	}
+}
