@@ -24,6 +24,8 @@
 // features of a drawn scenario, and their dependencies. It has one or two slots, about 13 faults in 13 s, and the same
 // checkers. Only large seeds open the data of old releases, and are long enough for "chasqui move back".
 //
+// Endings that test only the cluster, such as faults that persist, run mostly in small seeds (endings.go).
+//
 // A storm (storm.go) has a standard queue and a FIFO queue in one slot, frequent snapshots, and no ending. Four rounds
 // of transient faults come before the faults of a small seed. A batch mixes the three sizes (mix.go), and "sim mix"
 // measures how soon a mix finds injected bugs.

@@ -59,7 +59,7 @@ func Draw(seed uint64) *Scenario {
 	topology := world.Stream(seed, "draw/topology")
 	drawn := drawOn(seed, large, Topology{Balancers: 2, Frontends: 2,
 		Backends: 3 + []int{0, 0, 0, 1, 2}[topology.IntN(5)], Slots: 2 + topology.IntN(3)})
-	return drawn.sharpen(large).endWithDataCenters()
+	return drawn.thinEndings().sharpen(large).endWithDataCenters()
 }
 
 // drawOn draws a scenario for a cluster with the balancers, frontends, backends and slots of t.

@@ -44,7 +44,8 @@ const (
 )
 
 // drawSmall picks a feature, each with the same chance, and draws scenarios until one has it. It picks a second feature
-// of that scenario, and removes all that these two do not need. So a row need not say what its feature depends on.
+// of that scenario and often an ending, and removes all that these do not need. So a row need not say what its feature
+// depends on.
 func drawSmall(seed uint64) *Scenario {
 	if t := turnOf(seed); t != nil {
 		return t.draw(seed)
@@ -57,8 +58,10 @@ func drawSmall(seed uint64) *Scenario {
 		}
 		rows = slices.DeleteFunc(rows, func(f feature) bool { return !f.has(s) })
 		s.Seed = seed
-		if s.reduceTo(rows[:min(2, len(rows))]); s.countFeatures() > smallFeatures {
-			s.reduceTo(rows[:1])
+		ending := extraEnding(seed, rows)
+		s.reduceTo(slices.Concat(rows[:min(2, len(rows))], ending))
+		if s.countFeatures() > smallFeatures+len(ending) {
+			s.reduceTo(slices.Concat(rows[:1], ending))
 		}
 		workload.DrawRates(&s.Workload, random, smallRate)
 		s.Recovery = s.recoveryBound()
