@@ -41,9 +41,10 @@ const (
 // hold as in other seeds.
 func drawStorm(seed uint64) *Scenario {
 	d := &drawer{size: small, random: world.Stream(seed, "storm")}
-	for d.Scenario == nil || d.HasEnding() || d.Versions != "" {
+	usesServe := seed%2 == 0
+	for d.Scenario == nil || d.HasEnding() || d.Versions != "" || d.Topology.Tiebreaker {
 		d.Scenario = drawCandidate(d.random)
-		if !d.suitsStorm() {
+		if d.Topology.Together != usesServe || !d.suitsStorm() {
 			d.Scenario = nil
 			continue
 		}
@@ -70,14 +71,14 @@ func drawStorm(seed uint64) *Scenario {
 // suitsStorm reports whether a scenario has frequent snapshots, and no fault that needs a calm cluster before it.
 func (s *Scenario) suitsStorm() bool {
 	needsCalm := slices.Contains(s.Kinds(), OldDisk) || s.twoRot() != nil
-	return s.Topology.SnapshotEntries > 0 && !s.Topology.Tiebreaker && !needsCalm && s.hasPlainQueues()
+	return s.Topology.SnapshotEntries > 0 && !needsCalm && s.hasPlainQueues()
 }
 
 // hasPlainQueues reports whether clients send to a standard queue and to a FIFO queue that keep all their messages.
 func (s *Scenario) hasPlainQueues() bool {
 	has := func(fifo bool) bool {
 		return slices.ContainsFunc(s.Workload.Queues, func(q workload.Queue) bool {
-			sends := func(p workload.Producer) bool { return p.Queue == q.Name }
+			sends := func(p workload.Producer) bool { return p.Queue == q.Name && p.Source == nil && !p.Posts }
 			plain := !q.Exempt && !q.Leaderless && q.Delivery == linearizability.DeliveredAtLeastOnce
 			return plain && q.FIFO() == fifo && slices.ContainsFunc(s.Workload.Producers, sends)
 		})
