@@ -41,6 +41,8 @@ type view struct {
 	// stays says that the queue has a leader, and that messages neither move to it nor away. whole says that the
 	// command cannot have missed anything.
 	stays, whole bool
+	// complete says that the response names no missing part.
+	complete bool
 	// exact says that all counts are from a single moment since began.
 	exact bool
 	// report gets each breach.
@@ -95,7 +97,8 @@ func (w *Views) look(queue string, command []string, firstLine string, shown any
 // viewSince returns the view of an answer that has just come. complete says that the answer names no missing part.
 func (w *Views) viewSince(queue string, began int64, complete bool) *view {
 	w.Checked[ruleViews]++
-	v := &view{Views: w, queue: queue, began: began, history: w.Recorder.History(), report: w.reportView}
+	v := &view{Views: w, queue: queue, began: began, history: w.Recorder.History(), report: w.reportView,
+		complete: complete}
 	queues := w.Scenario.Workload.Described()
 	q := queues[queue]
 	v.stays = !q.Leaderless && q.DeadLetter == "" && q.Delivery != linearizability.DeliveredAtMostOnce
@@ -176,15 +179,20 @@ type peeked struct {
 	Locked   bool
 }
 
-func (w *Views) peek(queue string) {
+// peekCommand returns the command that peeks at a queue.
+func (w *Views) peekCommand(queue string) []string {
 	t := &w.Scenario.Topology
 	service := "http://" + cluster.VIPAddress(cluster.VIPs(t)[0])
 	if t.Together && t.VIPs == 0 {
 		service = "http://" + t.Of(scenario.RoleFrontend)[0].HTTP()
 	}
+	return []string{"msg", "peek", service + "/000000000000/" + queue, fmt.Sprint("--count=", peekedMax),
+		"--endpoint=" + service, "--timeout=1s", "--control=" + cluster.RPCs(t, scenario.RoleFrontend)}
+}
+
+func (w *Views) peek(queue string) {
 	var shown struct{ Messages []peeked }
-	v := w.look(queue, []string{"msg", "peek", service + "/000000000000/" + queue, fmt.Sprint("--count=", peekedMax),
-		"--endpoint=" + service, "--timeout=1s", "--control=" + cluster.RPCs(t, scenario.RoleFrontend)}, "{", &shown)
+	v := w.look(queue, w.peekCommand(queue), "{", &shown)
 	if v == nil {
 		return
 	}
@@ -193,9 +201,10 @@ func (w *Views) peek(queue string) {
 		seen[shown.Messages[i].ID] = true
 		v.checkPeeked(&shown.Messages[i])
 	}
-	// A message may go from the disk to the memory between two pages. One of a source may not have been fetched yet.
+	// A message may go from the disk to the memory between two pages, so backlog.go checks a queue at rest. A message
+	// of a source may not have been fetched yet.
 	plan := &w.Scenario.Workload
-	if !v.whole || len(shown.Messages) == peekedMax || t.SpillsEarly() ||
+	if !v.whole || len(shown.Messages) == peekedMax || w.Scenario.Topology.SpillsEarly() ||
 		slices.ContainsFunc(plan.Queues, func(q workload.Queue) bool { return q.Name == queue && q.LongDelays }) ||
 		v.fetches() {
 		return
