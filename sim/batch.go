@@ -234,6 +234,8 @@ type Summary struct {
 	Aimed map[scenario.Operation]int `json:"aimed"`
 	// Spills counts the messages that have moved from memory to disk, by cause.
 	Spills map[spills.Cause]SpillTotal `json:"spills"`
+	// Pairs counts, for each state and feature, the seeds in which the feature has worked in that state.
+	Pairs map[scenario.State]map[string]int `json:"pairs"`
 	// Coverage says how many of the Operations porcupine has checked for linearizability.
 	outcome.Coverage
 }
@@ -258,6 +260,7 @@ func (s *Summary) add(r *outcome.Result, err error) {
 		s.RuleSeeds = map[string]int{}
 		s.Aimed = map[scenario.Operation]int{}
 		s.Spills = map[spills.Cause]SpillTotal{}
+		s.Pairs = map[scenario.State]map[string]int{}
 	}
 	if err != nil {
 		s.Harness++
@@ -287,6 +290,12 @@ func (s *Summary) add(r *outcome.Result, err error) {
 	for cause, count := range r.Spills {
 		before := s.Spills[cause]
 		s.Spills[cause] = SpillTotal{Count: before.Plus(count), Seeds: before.Seeds + 1}
+	}
+	for _, pair := range r.Pairs {
+		if s.Pairs[pair.State] == nil {
+			s.Pairs[pair.State] = map[string]int{}
+		}
+		s.Pairs[pair.State][pair.Feature]++
 	}
 	s.Excuses = r.CountExcuses(s.Excuses)
 	s.Ledger.Add(r.Ledger)

@@ -283,6 +283,7 @@ type line struct {
 	DiffersEvent *uint64              `json:"differs_at_event,omitempty"`
 	Unprepared   []outcome.Violation  `json:"unprepared,omitempty"`
 	Excuses      []outcome.Excuse     `json:"excuses,omitempty"`
+	Pairs        []scenario.StatePair `json:"pairs,omitempty"`
 	outcome.Coverage
 }
 
@@ -293,6 +294,7 @@ func jsonLine(r *outcome.Result, replay, kept string) line {
 		RecoveredMs: r.RecoveredAfter.Milliseconds(), Operations: len(r.History), Events: r.Events, Injected: r.Injected,
 		Happened: r.Happened, Checked: r.Checked, Undecided: r.Undecided, Hash: fmt.Sprintf("%016x", r.Hash),
 		Replay: replay, Kept: kept, Unprepared: r.Unprepared, Excuses: r.Excuses, Coverage: r.Coverage,
+		Pairs: r.Pairs,
 	}
 	if r.Difference != nil {
 		l.DiffersEvent = &r.Difference.Index

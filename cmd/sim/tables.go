@@ -27,6 +27,7 @@ import (
 //     have needed it. TIME is the sum of their intervals.
 //   - AIMED FAULTS are the faults that hit a step of the operation.
 //   - SPILLED counts the messages that have moved to disk, and EVICTED the bodies that have moved there alone.
+//   - REACHED counts the features that have worked in a state, of the POSSIBLE ones (sim/scenario/states.go).
 //   - A starved rule had something to check in fewer than one seed of 50.
 func printTables(w io.Writer, s sim.Summary) error {
 	fmt.Fprintf(w, "\n%d seeds in %v: ", s.Seeds, s.RealTime.Round(time.Second))
@@ -73,6 +74,7 @@ func printTables(w io.Writer, s sim.Summary) error {
 		total := s.Spills[cause]
 		fmt.Fprintf(table, "%s\t%d\t%d\t%d\n", cause, total.Seeds, total.Spilled, total.Evicted)
 	}
+	printPairs(table, s.Pairs)
 	var starved []string
 	for _, rule := range s.Starved(report.RulesOfSeeds()) {
 		starved = append(starved, fmt.Sprintf("%s (%d)", rule, s.RuleSeeds[rule]))
@@ -80,4 +82,23 @@ func printTables(w io.Writer, s sim.Summary) error {
 	fmt.Fprintf(table, "\nstarved rules, with the number of seeds that they checked: %s\n",
 		orNothing(strings.Join(starved, ", ")))
 	return table.Flush()
+}
+
+// printPairs prints, for each state, how many features have worked in it, and which have not.
+func printPairs(table io.Writer, reached map[scenario.State]map[string]int) {
+	possible, missing := map[scenario.State]int{}, map[scenario.State][]string{}
+	for _, pair := range scenario.StatePairs() {
+		if pair.Impossible() != "" {
+			continue
+		}
+		possible[pair.State]++
+		if reached[pair.State][pair.Feature] == 0 {
+			missing[pair.State] = append(missing[pair.State], pair.Feature)
+		}
+	}
+	fmt.Fprintln(table, "\nSTATE\tREACHED\tPOSSIBLE\tMISSING FEATURES")
+	for _, state := range scenario.States() {
+		fmt.Fprintf(table, "%s\t%d\t%d\t%s\n", state, possible[state]-len(missing[state]), possible[state],
+			orNothing(strings.Join(missing[state], " ")))
+	}
 }

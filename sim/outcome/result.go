@@ -70,6 +70,8 @@ type Result struct {
 	Aimed map[scenario.Operation]int
 	// Spills counts the messages that have moved from memory to disk, by cause.
 	Spills map[spills.Cause]spills.Count
+	// Pairs has the states in which each feature has worked.
+	Pairs []scenario.StatePair
 	// Sought are the rules that a planted mistake is known to break, the most telling one first. A report begins with
 	// them.
 	Sought []string

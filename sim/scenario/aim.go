@@ -82,6 +82,9 @@ func Operations() (all []Operation) {
 // aimedKinds need no preparation and damage nothing, so they may hit any host at any moment.
 var aimedKinds = []FaultKind{Kill, Power, Pause, Cut, CutOneWay, ResetAll}
 
+// aimableKinds may have an aim. Only pair seeds aim HalfOpen.
+var aimableKinds = append(slices.Clone(aimedKinds), HalfOpen)
+
 func (f *Fault) validateAim() error {
 	switch a := f.Aim; {
 	case slices.ContainsFunc(f.And, takesPart), a == nil && slices.ContainsFunc(f.On, takesPart):
@@ -89,8 +92,8 @@ func (f *Fault) validateAim() error {
 	case a == nil:
 	case !slices.Contains(Operations(), a.During):
 		return fmt.Errorf("%s aims at %q: must be one of %q", f.Kind, a.During, Operations())
-	case !slices.Contains(aimedKinds, f.Kind) || f.Stays:
-		return fmt.Errorf("%s cannot have an aim: only %q can, and not if they last for ever", f.Kind, aimedKinds)
+	case !slices.Contains(aimableKinds, f.Kind) || f.Stays:
+		return fmt.Errorf("%s cannot have an aim: only %q can, and not if they last for ever", f.Kind, aimableKinds)
 	case a.Times < 1 || a.Times > faultsMax || a.After < 0 || a.After > PhaseMax:
 		return fmt.Errorf("%s: an aim needs 1 to %d times, and a delay of 0 to %v", f.Kind, faultsMax, PhaseMax)
 	}

@@ -58,7 +58,7 @@ func TestEachBatchOfHalfAnHourHasAllTurns(t *testing.T) {
 	for _, first := range []uint64{1, 20270516} {
 		met := map[*turn]bool{}
 		for place := range uint64(160) {
-			if seed := DefaultMix().Seed(first, place); IsSmall(seed) && turnOf(seed) != nil {
+			if seed := DefaultMix().Seed(first, place); IsSmall(seed) && turnOf(seed) != nil && !isPairSeed(seed) {
 				row, s := turnOf(seed), Draw(seed)
 				met[row] = true
 				require.Subset(t, s.Features(), row.features, "seed %d", seed)

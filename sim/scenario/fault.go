@@ -142,6 +142,7 @@ const (
 
 	NoNewConnections FaultKind = "no-new-connections"
 	MetadataReplaced FaultKind = "metadata-replaced"
+	SubscriberDown   FaultKind = "subscriber-down"
 
 	DestinationHung    FaultKind = "destination-hung"
 	DestinationFull    FaultKind = "destination-full"

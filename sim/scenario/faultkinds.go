@@ -341,4 +341,9 @@ var faultRows = []faultRow{
 	{kind: DestinationEmptied, term: "backup destination fault", traits: everywhere,
 		about: "all scheduled backups are deleted",
 		story: FaultStory{"The backup destination is emptied.", "The machines must notice that, and make a new backup.", ""}},
+
+	{kind: SubscriberDown, term: "subscriber outage", traits: lasts | everywhere,
+		about: "the HTTP server that gets messages refuses connections; with an Arg, it responds with errors instead",
+		story: FaultStory{"The application that gets messages is down.", "The frontends must retry their deliveries.",
+			"The application is up again."}},
 }

@@ -36,6 +36,9 @@ func TestDrawnScenariosAreValidAndVaried(t *testing.T) {
 			}
 		}
 	}
+	for _, kind := range Draw(SmallSeeds + 1).Kinds() { // only pair seeds take the application down
+		kinds[kind]++
+	}
 	require.Greater(t, quiet, 15)
 	require.Greater(t, staying, 50)
 	require.Greater(t, failpoints, 30)

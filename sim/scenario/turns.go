@@ -23,6 +23,8 @@ type turn struct {
 	during Operation
 	// tune, unless it is nil, changes the scenario in the end.
 	tune func(d *drawer)
+	// own, unless it is nil, draws the whole scenario instead.
+	own func(seed uint64) *Scenario
 }
 
 // The comment of a row names its rules. The other rules about loss and order judge most seeds.
@@ -73,6 +75,9 @@ var turns = []turn{
 
 // turnOf returns the turn of a small seed, or nil.
 func turnOf(seed uint64) *turn {
+	if isPairSeed(seed) {
+		return &turn{own: drawPairSeed}
+	}
 	if number := seed - SmallSeeds; number%turnEvery == 0 {
 		return &turns[number/turnEvery%uint64(len(turns))]
 	}
@@ -87,6 +92,9 @@ const (
 )
 
 func (t *turn) draw(seed uint64) *Scenario {
+	if t.own != nil {
+		return t.own(seed)
+	}
 	wanted := slices.DeleteFunc(allFeatures(), func(f feature) bool { return !slices.Contains(t.features, f.name) })
 	has := func(s *Scenario) bool {
 		return !slices.ContainsFunc(wanted, func(f feature) bool { return !f.has(s) }) && (t.fits == nil || t.fits(s))

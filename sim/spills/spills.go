@@ -2,7 +2,7 @@
 //
 // Code coverage cannot show that, because all causes lead to the same commands. The patch spill-causes of package
 // sim/bugs calls [Because] wherever the leader of a slot decides what a partition may keep in memory, and [Report] when
-// a command of that leader has taken effect. The product itself has neither call.
+// a command of that leader has taken effect. The product itself has neither call, nor that of [NameQueue].
 package spills
 
 import (
@@ -68,6 +68,16 @@ func Report(partition any, isSpill, isEviction bool, messages int) {
 func report(log io.Writer, partition any, count Count) {
 	cause, _ := latest.Load(partition) // Read rejects a line without a cause
 	fmt.Fprintf(log, lineFormat, cause, count.Spilled, count.Evicted)
+}
+
+// QueueNamed is the message of the log lines that NameQueue writes.
+const QueueNamed = "names a queue"
+
+// NameQueue logs the name of a queue, so that the simulator knows whose messages are on disk.
+func NameQueue(id uint64, name string) {
+	if os.Getenv(Variable) != "" {
+		fmt.Fprintf(os.Stderr, "msg=%q id=%d name=%q\n", QueueNamed, id, name)
+	}
 }
 
 // Read reads a line that a program has written. cause is empty if the line is about something else.

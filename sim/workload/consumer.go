@@ -74,6 +74,9 @@ func (c *consumer) work(t *thread) {
 		}
 	}
 	messages, outcome := c.receive(t)
+	if c.RestMs > 0 && outcome == linearizability.OK && len(messages) < c.Max {
+		defer t.rest(time.Duration(c.RestMs) * time.Millisecond)
+	}
 	if len(messages) == 0 {
 		if outcome != linearizability.OK || c.WaitSeconds == 0 {
 			t.env.Sleep(t.jitter(idlePause))

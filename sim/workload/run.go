@@ -133,6 +133,8 @@ type Run struct {
 	passive bool
 	// outage says that consumers of the network and sources are down.
 	outage bool
+	// subscribersFail says that the HTTP servers take no messages.
+	subscribersFail bool
 }
 
 // violationsMax bounds the violations that are kept; a service that violates often is judged by the first ones.

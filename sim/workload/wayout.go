@@ -42,7 +42,7 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 	}
 	if taken = mayTake; r.phase() == producing {
 		poison = poisonous(token, e.Poison)
-		taken = taken && !poison && random.Float64() >= e.Refused
+		taken = taken && !poison && random.Float64() >= e.Refused && !r.isFailing(e)
 	}
 	r.noteSignature(d.body)
 	if e.Kind != ConsumeEdge && !e.Redrive { // nothing fails while a message is a dead letter

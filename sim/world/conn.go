@@ -361,10 +361,13 @@ func (h *Host) Dial(address string) (uint32, abi.Errno) {
 // unreachableAfter is how long a dial takes to fail if no host has the address.
 const unreachableAfter = 3 * time.Second
 
+// RefuseConnections lets the host refuse new connections as if it had no listeners, or ends that.
+func (h *Host) RefuseConnections(refuses bool) { h.refuses = refuses }
+
 // accept gives an arriving connection to the listener at the address, or refuses it.
 func (h *Host) accept(e *endpoint, address string) {
 	l := h.listenerAt(address)
-	if l == nil || !h.Running() {
+	if l == nil || !h.Running() || h.refuses {
 		e.orphaned = true
 		e.out.send(packet{kind: packetRefused})
 		return

@@ -52,6 +52,7 @@ type Host struct {
 	endpoints    map[uint32]*endpoint // connections, by ID
 	endpointList []*endpoint          // the same in order of creation
 	listeners    map[uint32]*listener
+	refuses      bool        // see RefuseConnections
 	listenerList []*listener // the same in order of creation
 	lastUsedPort int         // the latest ephemeral port
 	pending      map[uint32]*pendingDisk

@@ -58,6 +58,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 		&checkers.Usage{Base: b.Own()},
 		&checkers.Consumers{Base: b.Own()},
 		&checkers.Past{Base: b.Own()},
+		&checkers.Pairs{Base: b.Own()},
 		&views.Views{Base: b.Own()},
 		access, // its Check disables the clients' key
 		sessions,

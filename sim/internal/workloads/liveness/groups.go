@@ -73,7 +73,7 @@ func (l *Liveness) checkReplicas() (placed bool, err error) {
 			return false, fmt.Errorf("%s has no leader", group)
 		}
 		members := l.membersOf(group, leader, pages[leader])
-		if len(members)%2 == 0 || len(slices.Compact(slices.Clone(members))) < len(members) ||
+		if l.isChanging(group, len(members)) || len(slices.Compact(slices.Clone(members))) < len(members) ||
 			slices.ContainsFunc(members, (*cluster.Member).Off) {
 			return false, fmt.Errorf("%s has replicas on %s", group, cluster.NamesOf(members))
 		}
@@ -101,6 +101,15 @@ func (l *Liveness) checkReplicas() (placed bool, err error) {
 		}
 	}
 	return false, l.checkMoves()
+}
+
+// isChanging reports whether a group has one member more or less than in a stable state.
+func (l *Liveness) isChanging(group string, members int) bool {
+	stable := l.Scenario.Topology.Metadata
+	if strings.HasPrefix(group, "slot-") {
+		stable = l.Scenario.Topology.ReplicaCount()
+	}
+	return members%2 != stable%2
 }
 
 // checkMoves returns an error while a replica joins a slot. Metrics do not show that it has no vote yet.
