@@ -37,7 +37,8 @@ var otherRules = []string{
 	"loss-overcome", "replicas-placed", "stopped-host-leads", "majority-serves", "duties-move", "leaders-settle",
 	"replicas-catch-up", "hosts-ready", "earlier-refused", "level-rises", "indexes-true", "canary", "stolen-key",
 	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
-	"backup-remains", "backups-resume", "clock-returns", "adoption-keeps", "declared-queues-exist",
+	"backup-remains", "backups-resume", "clock-returns",
+	"old-copy-stops", "adoption-keeps", "declared-queues-exist",
 }
 
 func catalogue(t *testing.T) []Bug {

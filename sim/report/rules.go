@@ -142,6 +142,8 @@ var ruleWords = map[string]string{
 		"and must keep every acknowledged message.",
 	"declared-queues-exist": "A machine that says that it is ready must have its declared queues with their settings, " +
 		"and a restart must lose none of their messages.",
+	"old-copy-stops": "A machine with its disk from before the growth to three machines must exit when it meets " +
+		"the other two, and must not start again.",
 	"queues-listed": "After the faults end, ListQueues must return every queue that no client has deleted.",
 
 	"memory-bounded":    "No backlog may push a host far above its memory limit.",

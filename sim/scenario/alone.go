@@ -19,6 +19,8 @@ const (
 	abandonedWithin = 8 * time.Second
 	// wrongClock names the workload that ends the seeds in which the machine stays alone.
 	wrongClock = "wrong-clock"
+	// oldCopy names the workload that ends half of the seeds in which the growth is not abandoned.
+	oldCopy = "old-copy"
 )
 
 // aloneFeatures are the features of clusters and operators that a seed with one machine keeps.
@@ -31,6 +33,13 @@ func (t *Topology) Alone() bool { return t.Together && t.Metadata == 1 }
 
 // canGrow reports whether the cluster can have the fault Growth.
 func (s *Scenario) canGrow() bool { return s.Topology.Alone() && s.Topology.SpareMetadata == newcomers }
+
+// canEndWithOldCopy reports whether a single machine grows, and no later finale needs all three machines.
+func (s *Scenario) canEndWithOldCopy() bool {
+	without := *s
+	without.Workloads = nil
+	return slices.Contains(s.Kinds(), Growth) && !without.HasEnding() && s.BackupSchedule == nil
+}
 
 // beginsAlone reports whether a seed has one machine at first.
 func beginsAlone(seed uint64) bool {
@@ -72,6 +81,9 @@ func drawAlone(seed uint64) *Scenario {
 			growth.Arg = d.between(time.Second, abandonedWithin).Milliseconds()
 		}
 		d.Faults = append(d.Faults, growth)
+		if variant > 2 && d.random.IntN(2) == 0 && d.canEndWithOldCopy() {
+			d.Workloads = append(d.Workloads, oldCopy)
+		}
 	} else if !d.HasEnding() {
 		d.Workloads = append(d.Workloads, wrongClock)
 	}

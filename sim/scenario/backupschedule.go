@@ -135,5 +135,6 @@ func (s *Scenario) aimAtSchedule() bool {
 // HasEnding reports whether a finale follows the checks that loads, breaks or replaces the cluster.
 func (s *Scenario) HasEnding() bool {
 	return s.Liveness != nil || s.Relapse != nil || s.Shortage != nil || s.hasBackups() || s.Sleeps > 0 ||
-		len(s.Losses) > 0 || len(s.Incidents) > 0 || s.Restarts != "" || slices.Contains(s.Workloads, wrongClock)
+		len(s.Losses) > 0 || len(s.Incidents) > 0 || s.Restarts != "" || slices.Contains(s.Workloads, wrongClock) ||
+		slices.Contains(s.Workloads, oldCopy)
 }

@@ -189,6 +189,8 @@ var features = []feature{
 	namedWorkload(feature{name: declaredQueuesName, about: "each machine creates queues from a file at each start",
 		chance: 0.4, needs: "topology.together, and no release, whose simulated binary lacks --queues",
 		fits: func(s *Scenario) bool { return s.Topology.Together && !s.hasRelease() }}),
+	namedWorkload(feature{name: oldCopy, about: "in the end, the first machine gets its disk from before the growth",
+		needs: "the fault growth, and neither another ending nor backup_schedule", fits: (*Scenario).canEndWithOldCopy}),
 	namedWorkload(feature{name: wrongClock, about: "in the end, the clock of a single machine jumps ahead and returns",
 		needs: "a single machine that does not grow, and a console",
 		fits: func(s *Scenario) bool {

@@ -97,6 +97,9 @@ func needsServe(name string) bool {
 }
 
 func whyApart(a, b string) string {
+	if a == wrongClock || b == wrongClock || a == oldCopy || b == oldCopy {
+		return "it ends only clusters that begin with one machine, which have few features and faults"
+	}
 	if needsServe(b) && !needsServe(a) {
 		return whyApart(b, a)
 	}

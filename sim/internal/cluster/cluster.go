@@ -82,6 +82,8 @@ type Hooks struct {
 	// Repairs is told of a host that refuses its data, and reports whether a repair follows. Otherwise the host gets an
 	// empty disk.
 	Repairs func(m *Member) bool
+	// ExpectsRefusal, if not nil, is told of a host that exits with ExitRefused, and reports whether that is right.
+	ExpectsRefusal func(m *Member) bool
 	// FaultSince reports whether a fault may have been active since a time.
 	FaultSince func(at time.Duration) bool
 }

@@ -223,6 +223,10 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		fmt.Sprintf("%s exits with code %d: %s", m.Spec.Name, end.Code, LastLine(end.Detail)),
 	)
 
+	if end.Code == ExitRefused && c.Hooks.ExpectsRefusal != nil && c.Hooks.ExpectsRefusal(m) {
+		c.BootAfter(m, RestartAfter)
+		return
+	}
 	if end.Code == ExitRefused { // the previous version ends with ExitError
 		end.Code = ExitError
 	}

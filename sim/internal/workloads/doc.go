@@ -120,6 +120,9 @@
 // says that it is ready, in its output or at /readyz, it must have these queues with their settings. Their messages
 // must survive the restarts. It declares no topics, does not use --compat, and ends before the finales.
 //
+// Old copy (oldcopy.go) gives the first machine its disk from before the growth to three machines. It must exit within
+// 30 s, and must not start again. No client uses the machine meanwhile.
+//
 // Losses (package loss) checks that only what an operator has given up is lost or redelivered. Afterwards the queues
 // must work, and the status must have no new problem. It checks only its own queues, and destroys nothing unless the
 // cluster is healthy. The audit ends where something is given up.
