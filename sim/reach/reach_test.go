@@ -212,8 +212,10 @@ func TestWhatIsExcusedExists(t *testing.T) {
 		}
 	}
 	for _, part := range vital {
-		for _, folder := range part.folders {
-			assert.DirExists(t, filepath.Join(source, folder))
+		for _, pattern := range part.paths {
+			matches, err := filepath.Glob(filepath.Join(source, pattern))
+			require.NoError(t, err)
+			assert.NotEmpty(t, matches, pattern)
 		}
 	}
 }

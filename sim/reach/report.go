@@ -7,16 +7,24 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
 )
 
-// part is some folders of the product, with those below them.
+// part is some code of the product. Each path is a directory with all that is below it, or a pattern of file names.
 type part struct {
-	name    string
-	folders []string
+	name  string
+	paths []string
+}
+
+func (p part) has(f *file) bool {
+	return isIn(f.name, p.paths...) || slices.ContainsFunc(p.paths, func(pattern string) bool {
+		matches, _ := path.Match(pattern, f.name) // a malformed pattern matches nothing, which a test notices
+		return matches
+	})
 }
 
 // vital are the parts in which a mistake can lose a message. Seeds must enter each of their functions, unless
@@ -30,10 +38,11 @@ var vital = []part{
 	{"sources", []string{"frontend/services/source"}},
 	{"webhooks", []string{"frontend/services/webhook"}},
 	{"encryption", []string{"frontend/encryption"}},
+	{"the runtime of serve", []string{"cmd/chasqui/lifecycle", "cmd/chasqui/datadir", "cmd/chasqui/daemon/serve*.go"}},
 }
 
 func isVital(f *file) bool {
-	return slices.ContainsFunc(vital, func(p part) bool { return isIn(f.name, p.folders...) })
+	return slices.ContainsFunc(vital, func(p part) bool { return p.has(f) })
 }
 
 // The files that Write makes.
@@ -116,7 +125,7 @@ func (p *Profile) table(w io.Writer, excused map[symbol]bool) error {
 	row("the product", func(*file) bool { return true })
 	fmt.Fprint(table, "\nWHAT CAN LOSE A MESSAGE"+columns)
 	for _, part := range vital {
-		row(part.name, func(f *file) bool { return isIn(f.name, part.folders...) })
+		row(part.name, part.has)
 	}
 	row(fmt.Sprintf("together, in %d seeds", len(p.seeds)), isVital)
 	return table.Flush()
