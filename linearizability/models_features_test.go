@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -215,6 +216,19 @@ func TestModelAfterADeletionWithoutAResponse(t *testing.T) {
 		forbidden("the numbers start again, but the old queue still delivers",
 			receive(fifo, 40_000, 40_010, got("a", 2, "7"))),
 	)
+}
+
+// The deletion may happen anywhere while the backlog grows, but each such order fails only much later.
+func TestALongGroupIsDecidedAfterADeletionWithoutAResponse(t *testing.T) {
+	const messages = 1000
+	h := []Operation{operation(DeleteQueue, fifo, 0, 1, []edit{unanswered})}
+	for i := range int64(messages) {
+		number := strconv.FormatInt(i+1, 10)
+		received := 100_000 + 10*i
+		h = append(h, send(fifo, 10*i, 10*i+5, number, number), receive(fifo, received, received+1, got(number, 1, number)),
+			remove(fifo, received+2, received+3, number, 1))
+	}
+	runEndings(t, nil, h, allowed("the deletion never happens"))
 }
 
 func TestWhatCountsAsChecked(t *testing.T) {
