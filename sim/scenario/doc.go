@@ -44,6 +44,11 @@
 //     twice. Liveness is checked each time.
 //   - Turns (turns.go). Every third small seed sets up the conditions that some rare rules about loss or order need,
 //     and may have more hosts, slots and features. Any 160 consecutive seeds of "make sim" have all turns.
+//   - Pair seeds (pairseeds.go). Another third of the small seeds let about five features work in the states that
+//     states.go lists: a backlog on disk, an even number of voters, a subscriber outage, silently dropped connections,
+//     and a restart from a snapshot. Rounds of 24 such seeds share out all features, including new ones. Any 360
+//     consecutive small seeds draw each pair of a feature and a state, except those that states.go lists as impossible.
+//     "sim run --details" prints the pairs that a batch has really reached (sim/internal/checkers/pairs.go).
 //
 // "sim bugs --group moments" searches for the bugs that need these seeds.
 //

@@ -18,6 +18,7 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 	type census struct {
 		met                              map[string]bool
 		features, hosts, faults, seconds float64
+		seeds                            float64
 	}
 	count := func(first uint64) census {
 		c := census{met: map[string]bool{}}
@@ -34,16 +35,22 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 			for _, kind := range s.Kinds() {
 				c.met["fault "+string(kind)] = true
 			}
-			c.features += float64(s.countFeatures()) / seeds
-			c.hosts += float64(len(slices.DeleteFunc(s.Topology.Hosts(), func(h Host) bool { return !h.Serves() }))) / seeds
+			if isPairSeed(seed) {
+				assert.LessOrEqual(t, s.countFeatures(), 20, "seed %d", seed)
+				continue // it has more features and fewer faults on purpose
+			}
+			c.seeds++
+			c.features += float64(s.countFeatures())
+			c.hosts += float64(len(slices.DeleteFunc(s.Topology.Hosts(), func(h Host) bool { return !h.Serves() })))
 			if IsSmall(seed) && s.FaultyPhase == schedulePhase {
 				continue // aimAtSchedule gives it few faults on purpose, because backups would not succeed otherwise
 			}
 			for _, f := range s.Faults {
-				c.faults += float64(cmp.Or(f.Aim, &Aim{Times: 1}).Times) / seeds
+				c.faults += float64(cmp.Or(f.Aim, &Aim{Times: 1}).Times)
 			}
-			c.seconds += s.FaultyPhase.Seconds() / seeds
+			c.seconds += s.FaultyPhase.Seconds()
 		}
+		c.features, c.hosts, c.faults, c.seconds = c.features/c.seeds, c.hosts/c.seeds, c.faults/c.seeds, c.seconds/c.seeds
 		t.Logf("from seed %d on: %.1f features, %.1f hosts, %.1f faults in %.0f s", first, c.features, c.hosts,
 			c.faults, c.seconds)
 		return c

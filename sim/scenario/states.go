@@ -59,7 +59,7 @@ var impossible = []struct {
 	why      string
 }{
 	{"queue-list", nil, "only a scenario that names it has it"},
-	{"wrong-clock", nil, "only a single machine has it, after its queues have drained"},
+	{"wrong-clock old-copy", nil, "it ends only clusters that begin with one machine"},
 	{"leaderless episode-leaderless-purges", []State{BacklogOnDisk}, "leaderless queues stay in memory"},
 	{"core catch-up still-leaders outer-links cut-pusher relapses restarts", []State{BacklogOnDisk},
 		"its probes keep their queues empty; sick-backlog is the ending with a backlog"},

@@ -75,7 +75,7 @@
 // Views (package views) checks that "chasqui msg peek" shows only intact messages that were sent and not deleted, and
 // that "msg trace" shows only deletes that clients asked for. It also checks the web console and the metrics of queues,
 // with their counts. It demands complete responses only before the first fault and without migrations, and exact
-// counts also at the end.
+// counts also at the end. In seeds without an ending, a peek must show all messages of a backlog on disk.
 //
 // Calm (calm.go) checks that no message loses a delivery attempt while all hosts are healthy, even if frontends run out
 // of ports and the keys of sources change. With a key service, it demands only that the messages arrive.
