@@ -23,9 +23,12 @@ func TestTwoWeeksOfNightsHuntEachBugWithinTheTimeOfTheJob(t *testing.T) {
 	const setup, build = 15, 2
 	hunt := number(".ci/long", `bugs --day "\$day" --cpu (\d+)m`)
 	limit := number(".github/workflows/nightly.yml", `parts: bugs, minutes: (\d+)`)
+	modelBugs, err := InGroup("model")
+	require.NoError(t, err)
+	modelHunts := build + len(modelBugs)*number(".ci/long", `bugs --group model --porcupine --cpu (\d+)m`)
 	all, hunts := catalogue(t), map[string]int{}
 	for day := uint64(20_000); day < 20_014; day++ {
-		worst := setup
+		worst := setup + modelHunts
 		for _, bug := range all {
 			if bug.DueOn(day) {
 				hunts[bug.Name]++
