@@ -93,6 +93,11 @@ func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 	requireVersions(t, ".ci/long releases", versions, earlier)
 }
 
+func TestTheSmallSeedsOfTheGateHaveRareFeatures(t *testing.T) {
+	_, features := drawnByList(t, ".ci/run", "small")
+	require.Subset(t, features, []string{"wrong-clock", "admin-tasks", "adoption", "declared-queues", "early-spill"})
+}
+
 // drawnByList returns the versions and features of the seeds in an array of a shell script.
 func drawnByList(t *testing.T, script, array string) (versions, features []string) {
 	text, err := os.ReadFile("../../" + script)
