@@ -19,10 +19,10 @@ const (
 	pairEvery, roundSeeds = 3, 24
 	// roundCandidates is how many scenarios a round chooses from. The rarest feature is in about 1 scenario of 200.
 	roundCandidates = 600
-	// pairPhase has time for a backlog to build up and drain several times, and for the faults of all states.
-	pairPhase = 16 * time.Second
-	// keptFaults is how many of the drawn transient faults stay. More would keep the features from working.
-	keptFaults = 2
+	// warmUp has no faults, so that clients can create their queues and subscriptions, and the first backlog builds up.
+	warmUp = 6 * time.Second
+	// stepTime is about how long a cluster takes to recover from a fault.
+	stepTime = 3 * time.Second
 )
 
 // isPairSeed reports whether a seed is a pair seed. No row of turns has such a seed.
@@ -146,20 +146,27 @@ func drawPairSeed(seed uint64) *Scenario {
 	d.reduceTo([]feature{{has: has}})
 	d.Topology.Slots = max(2, d.Topology.Slots) // a topic and its subscriber can then fail separately
 	workload.DrawRates(&d.Workload, d.random, smallRate)
-	d.Recovery, d.FaultyPhase = d.recoveryBound(), pairPhase
+	d.Recovery = d.recoveryBound()
 	if d.BackupSchedule == nil || !d.aimAtSchedule() {
 		d.thinFaults(has)
 	}
-
-	d.manyDeadLetters()
-	d.busyKeepers()
+	d.busyFeatures()
 	d.arrangeBacklog()
-	d.arrangeSubscriberOutage()
-	d.arrangeDroppedLinks()
-	d.arrangeSnapshots()
-	if r.hasEvenVoters() {
-		d.arrangeTie()
+
+	// The states follow one another. Under all their faults at once, no feature would work.
+	steps := []func(at time.Duration) (end time.Duration){d.arrangeSubscriberOutage, d.arrangeDroppedLinks,
+		d.arrangeSnapshots}
+	if s.Workload.HasQueueSubscriber() {
+		steps = append(steps, d.arrangeSlotOutage)
 	}
+	if r.hasEvenVoters() {
+		steps = append(steps, d.chooseEvenVoters())
+	}
+	at := warmUp
+	for _, i := range d.random.Perm(len(steps)) {
+		at = steps[i](at + d.moment(0, time.Second))
+	}
+	d.FaultyPhase = max(d.FaultyPhase, at)
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 	return s
 }
@@ -167,7 +174,8 @@ func drawPairSeed(seed uint64) *Scenario {
 // isSevere reports whether a fault takes a host or its data away.
 func (f Fault) isSevere() bool { return f.Stays || f.Kind.is(losesDisks|damagesData|movesHosts) }
 
-// thinFaults removes most transient faults, and in half of the seeds the severe ones, as far as has stays true.
+// thinFaults removes the transient faults, and in half of the seeds the severe ones, as far as has stays true. The
+// others begin after the warmUp.
 func (d *drawer) thinFaults(has func(s *Scenario) bool) {
 	drop := func(gone func(f Fault) bool) {
 		thinner := *d.Scenario
@@ -181,14 +189,25 @@ func (d *drawer) thinFaults(has func(s *Scenario) bool) {
 	if d.random.IntN(2) == 0 {
 		drop(Fault.isSevere)
 	}
-	transient := 0
-	drop(func(f Fault) bool {
-		if f.isSevere() || f.Kind == Exchange {
-			return false
+	drop(func(f Fault) bool { return !f.isSevere() && f.Kind != Exchange })
+	d.FaultyPhase += warmUp - firstFault
+	for i := range d.Faults {
+		if f := &d.Faults[i]; f.At > 0 {
+			f.At += warmUp - firstFault
 		}
-		transient++
-		return transient > keptFaults
-	})
+	}
+}
+
+// busyFeatures lets dead letters, purges and pauses happen every few seconds.
+func (d *drawer) busyFeatures() {
+	d.manyDeadLetters()
+	d.busyKeepers()
+	if len(d.Workload.Administrators) == 0 { // the default permits only one purge in a run
+		d.Topology.CooldownSeconds = 1
+	}
+	for i := range d.Workload.Keepers { // a queue must live long enough to get a backlog
+		d.Workload.Keepers[i].Replace /= 4
+	}
 }
 
 // arrangeBacklog lets the consumers rest for seconds, and leaves memory for only a few of the messages that pile up.
@@ -204,52 +223,49 @@ func (d *drawer) arrangeBacklog() {
 	d.Workload.BuildBacklogs()
 }
 
-// outageMin and outageMax bound an outage of subscribers, which outlasts a few retries.
-const outageMin, outageMax = 4 * time.Second, 8 * time.Second
-
-// arrangeSubscriberOutage takes the application down. If a topic feeds a queue, the slots also lose their leaders in
-// turn.
-func (d *drawer) arrangeSubscriberOutage() {
-	f := Fault{Kind: SubscriberDown, For: d.moment(outageMin, outageMax), Arg: d.random.Int64N(2)}
-	f.At = d.moment(firstFault, d.FaultyPhase-f.For)
-	d.Faults = append(d.Faults, f)
-	if !d.Workload.HasQueueSubscriber() {
-		return
-	}
-	for slot := range d.Topology.Slots {
-		d.Faults = append(d.Faults, Fault{Kind: Power, At: d.moment(firstFault, d.FaultyPhase-aimedMax), For: aimedMax,
-			On: []string{LeaderPrefix + witness.SlotGroup(slot)}})
-	}
+// arrangeSubscriberOutage lets the application refuse connections, and then respond with errors.
+func (d *drawer) arrangeSubscriberOutage(at time.Duration) (end time.Duration) {
+	refuses := Fault{Kind: SubscriberDown, At: at, For: d.moment(stepTime, 2*stepTime)}
+	fails := Fault{Kind: SubscriberDown, At: at + refuses.For + lastingMin, For: stepTime, Arg: 1}
+	d.Faults = append(d.Faults, refuses, fails)
+	return fails.At + fails.For
 }
 
-// arrangeDroppedLinks lets connections die silently, at a random time and during an operation of the features. Unlike
-// a partition that heals, this blocks a caller without a timeout for ever. The clients keep their connections, or they
-// would spend most of the run in timeouts.
-func (d *drawer) arrangeDroppedLinks() {
+// arrangeSlotOutage takes the leader from a slot, so that a topic may not reach a subscribed queue.
+func (d *drawer) arrangeSlotOutage(at time.Duration) (end time.Duration) {
+	leader := LeaderPrefix + witness.SlotGroup(d.random.IntN(d.Topology.Slots))
+	d.Faults = append(d.Faults, Fault{Kind: Power, At: at, For: aimedMax, On: []string{leader}})
+	return at + stepTime
+}
+
+// arrangeDroppedLinks lets connections die silently, first during an operation of the features, and then all at once.
+// Unlike a partition that heals, this blocks a caller without a timeout for ever. The clients keep their connections,
+// or they would spend most of the run in timeouts.
+func (d *drawer) arrangeDroppedLinks(at time.Duration) (end time.Duration) {
 	var hosts []string
 	for _, h := range d.Topology.Hosts() {
 		if h.Role != RoleClient {
 			hosts = append(hosts, h.Name)
 		}
 	}
-	at := d.moment(firstFault, d.FaultyPhase-outageMin)
-	d.Faults = append(d.Faults, Fault{Kind: HalfOpen, At: at, On: hosts, And: hosts})
 	if operations, _ := d.operations(); len(operations) > 0 {
-		d.Faults = append(d.Faults, Fault{Kind: HalfOpen, At: d.moment(firstFault, d.FaultyPhase/2),
-			On: []string{Actor, Partner}, And: hosts, Aim: &Aim{During: oneOf(d, operations), Times: 2}})
+		d.Faults = append(d.Faults, Fault{Kind: HalfOpen, At: at, On: []string{Actor, Partner}, And: hosts,
+			Aim: &Aim{During: oneOf(d, operations), Times: 1}})
 	}
+	d.Faults = append(d.Faults, Fault{Kind: HalfOpen, At: at + time.Second, On: hosts, And: hosts})
+	return at + time.Second + stepTime
 }
 
-// arrangeSnapshots restarts all backend hosts in the first half of the faults, when each slot has a snapshot.
-func (d *drawer) arrangeSnapshots() {
+// arrangeSnapshots restarts all backend hosts when each slot has a snapshot.
+func (d *drawer) arrangeSnapshots(at time.Duration) (end time.Duration) {
 	d.Topology.SnapshotEntries = oneOf(d, []int{15, snapshotSoon})
-	at := d.moment(2*firstFault, d.FaultyPhase/2)
 	d.Faults = append(d.Faults, Fault{Kind: Kill, At: at, On: d.founders(RoleBackend)})
+	return at + stepTime
 }
 
-// arrangeTie splits the voters into equal halves, of which neither may commit. A seed that needs no spare replica may
-// get two replicas, or four metadata hosts.
-func (d *drawer) arrangeTie() {
+// chooseEvenVoters may give two replicas, or four metadata hosts, to a seed that needs no spare replica. It returns the
+// step that splits the voters into equal halves, of which neither may commit.
+func (d *drawer) chooseEvenVoters() func(at time.Duration) (end time.Duration) {
 	t, roles := &d.Topology, []string{RoleBackend}
 	if !slices.ContainsFunc(d.Faults, Fault.isSevere) && t.Metadata == 3 && d.Liveness == nil && len(d.Losses) == 0 {
 		if t.SpareMetadata == 0 && d.random.IntN(2) == 0 {
@@ -259,14 +275,16 @@ func (d *drawer) arrangeTie() {
 			t.Replicas = 2
 		}
 	}
-	f := Fault{Kind: Cut, For: d.moment(aimedMax, outageMin)}
-	f.At = d.moment(firstFault, d.FaultyPhase-f.For)
-	for _, role := range roles {
-		hosts := d.founders(role)
-		d.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-		f.On, f.And = append(f.On, hosts[:len(hosts)/2]...), append(f.And, hosts[len(hosts)/2:]...)
+	return func(at time.Duration) time.Duration {
+		f := Fault{Kind: Cut, At: at, For: stepTime}
+		for _, role := range roles {
+			hosts := d.founders(role)
+			d.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+			f.On, f.And = append(f.On, hosts[:len(hosts)/2]...), append(f.And, hosts[len(hosts)/2:]...)
+		}
+		d.Faults = append(d.Faults, f)
+		return at + f.For + time.Second
 	}
-	d.Faults = append(d.Faults, f)
 }
 
 // founders returns the hosts that have a role from the beginning.

@@ -74,7 +74,7 @@ func (c *consumer) work(t *thread) {
 		}
 	}
 	messages, outcome := c.receive(t)
-	if c.RestMs > 0 && outcome == linearizability.OK && len(messages) < c.Max {
+	if c.RestMs > 0 && 0 < len(messages) && len(messages) < c.Max {
 		defer t.rest(time.Duration(c.RestMs) * time.Millisecond)
 	}
 	if len(messages) == 0 {

@@ -179,7 +179,7 @@ type Consumer struct {
 	VisibilitySeconds int `json:"visibilitySeconds,omitempty"`
 	// ThinkMs is the mean time that the work on what was received takes.
 	ThinkMs int `json:"thinkMs"`
-	// RestMs is the mean time for which it stays away after a receive that was not full, as a batch job does.
+	// RestMs is the mean time for which it stays away after it has emptied the queue, as a batch job does.
 	RestMs int `json:"restMs,omitempty"`
 	// BatchDelete makes it delete all messages of a receive with one request.
 	BatchDelete bool `json:"batchDelete,omitempty"`

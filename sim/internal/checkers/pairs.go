@@ -88,7 +88,7 @@ func (c *Pairs) slot(group string) *watchedSlot {
 func (c *Pairs) readLine(_ *cluster.Member, fields map[string]string) {
 	switch group := "slot-" + fields["slot"]; {
 	case fields["msg"] == spills.QueueNamed:
-		c.queue(fields["id"]).name = strings.TrimPrefix(fields["name"], "~")
+		c.queue(fields["id"]).name = strings.TrimLeft(fields["name"], "~")
 	case fields["hosts_after"] != "":
 		s := c.slot(group)
 		s.voters, s.promoting = strings.Count(fields["hosts_after"], ",")+1, false
