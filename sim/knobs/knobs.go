@@ -25,6 +25,7 @@ const (
 	BackupLease      Knob = "KNOB_BACKUP_LEASE"      // after how long without a renewal a machine takes over the turn
 	BackupRenewal    Knob = "KNOB_BACKUP_RENEWAL"    // how often the holder of the turn renews it
 	BackupWatch      Knob = "KNOB_BACKUP_WATCH"      // how often a machine inspects the backup destination
+	HeadersAhead     Knob = "KNOB_HEADERS_AHEAD"     // messages of a backlog that are reloaded ahead of its consumers
 	SpillDivisor     Knob = "KNOB_SPILL_DIVISOR"     // divides the thresholds above which messages move to disk
 )
 

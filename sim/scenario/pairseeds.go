@@ -217,6 +217,9 @@ func (d *drawer) arrangeBacklog() {
 		t.OpenMessages = oneOf(d, []int{1, 2, 2, 4})
 	}
 	t.RunMessages = 1 + d.random.IntN(4)
+	if d.Shortage == nil && !d.HasSickBacklog() { // these endings check the default with long backlogs of their own
+		t.HeadersAhead = 1
+	}
 	if spill := earlySpill(); !d.hasRelease() && spill.possible(d.Scenario) { // only this moves a log to disk
 		spill.draw(d)
 	}

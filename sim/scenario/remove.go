@@ -155,7 +155,7 @@ func (s *Scenario) removeHostKeys() {
 }
 
 func (s *Scenario) removeBacklog() {
-	s.Topology.OpenMessages, s.Topology.RunMessages = 0, 0
+	s.Topology.OpenMessages, s.Topology.RunMessages, s.Topology.HeadersAhead = 0, 0, 0
 	s.editFaults(func(f *Fault) bool {
 		if f.Kind == FolderRot && f.Arg == decayRuns {
 			f.Arg = 0

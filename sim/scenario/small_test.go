@@ -42,8 +42,8 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 			c.seeds++
 			c.features += float64(s.countFeatures())
 			c.hosts += float64(len(slices.DeleteFunc(s.Topology.Hosts(), func(h Host) bool { return !h.Serves() })))
-			if IsSmall(seed) && s.FaultyPhase == schedulePhase {
-				continue // aimAtSchedule gives it few faults on purpose, because backups would not succeed otherwise
+			if IsSmall(seed) && (s.FaultyPhase == schedulePhase || turnOf(seed) != nil) {
+				continue // it has few faults on purpose, because its operations would not succeed otherwise
 			}
 			for _, f := range s.Faults {
 				c.faults += float64(cmp.Or(f.Aim, &Aim{Times: 1}).Times)

@@ -84,6 +84,9 @@ type Topology struct {
 	// stored together; 0 is the product's default.
 	OpenMessages int `json:"open_messages,omitempty"`
 	RunMessages  int `json:"run_messages,omitempty"`
+	// HeadersAhead is how many messages of a backlog are reloaded ahead of its consumers. With 0 it is the product's
+	// default, and a short backlog with consumers has only its bodies on disk. Releases keep their default.
+	HeadersAhead int `json:"headers_ahead,omitempty"`
 	// SpillDivisor divides the product's thresholds in bytes above which waiting messages move to disk by default. With 0
 	// they stay as they are, and hardly any run reaches them. Releases keep their thresholds.
 	SpillDivisor int `json:"spill_divisor,omitempty"`

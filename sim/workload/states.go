@@ -53,7 +53,11 @@ func (p *Plan) BuildBacklogs() {
 		}
 	}
 	for i := range p.Producers {
-		if producer := &p.Producers[i]; p.queue(producer.Queue).LongDelays && producer.Delay > 0 {
+		producer := &p.Producers[i]
+		if producer.Source == nil && !producer.Posts { // a slot keeps one batch in memory for its consumers
+			producer.BatchMax = max(producer.BatchMax, 3)
+		}
+		if p.queue(producer.Queue).LongDelays && producer.Delay > 0 {
 			producer.Delay, producer.DelaySecondsMax = 0.6, 8
 		}
 	}

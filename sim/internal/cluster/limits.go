@@ -33,6 +33,9 @@ func (c *Cluster) knobs() []string {
 	if divisor := s.Topology.SpillDivisor; divisor > 0 {
 		env = append(env, knobs.SpillDivisor.Set(int64(divisor)))
 	}
+	if ahead := s.Topology.HeadersAhead; ahead > 0 {
+		env = append(env, knobs.HeadersAhead.Set(int64(ahead)))
+	}
 	if s.BackupSchedule != nil {
 		env = append(env, scheduleKnobs()...)
 	}
