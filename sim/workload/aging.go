@@ -57,6 +57,8 @@ type AgingOptions struct {
 	FeedsDeleted bool
 	// Resident is how many messages of a partition stay in memory. If it is 0, no backlog is made.
 	Resident int
+	// SpillsBySize says that the hosts also move messages to disk once they hold a few of them, whatever Resident is.
+	SpillsBySize bool
 	// Slack is how far the clocks of the service may be from the clock of Env.
 	Slack time.Duration
 	// Restore tries once to restore a deleted queue. If it is nil, no queue is deleted.

@@ -32,7 +32,9 @@ func (a *Aging) startBacklog() {
 // allowLateReloads lets the retention begin after a sleep, for the messages with long delays that may have become due
 // on the disk meanwhile. docs/schedules.md says so.
 func (a *Aging) allowLateReloads(q *agingQueue, slept span) {
-	if a.Resident == 0 || len(q.messages) <= a.Resident || q.delayMax <= shortDelayMax {
+	exceedsResident := a.Resident > 0 && len(q.messages) > a.Resident
+	mayBeOnDisk := exceedsResident || a.SpillsBySize
+	if !mayBeOnDisk || q.delayMax <= shortDelayMax {
 		return
 	}
 	for _, m := range q.messages {

@@ -102,6 +102,7 @@ func (s *Sleeps) sleepAll() error {
 		Offers: s.Scenario.Offers()}
 	options.Leaderless = s.Scenario.KeepsLeaderless("")
 	options.Resident = s.Scenario.Topology.OpenMessages
+	options.SpillsBySize = s.Scenario.Topology.SpillDivisor > 0
 	options.FeedsDeleted = s.Scenario.Topology.MaxMemory == 0 && s.Cluster.Versions.Release.Level == 0
 	options.KeyService = s.Scenario.Workload.Network.NeedsKey()
 	if len(s.Cluster.Consoles) > 0 {
