@@ -39,8 +39,7 @@ func (in *Injector) Heal() {
 	in.cluster.Congest(0)
 	in.Clients.KeepQueues() // administrators stop deleting queues
 	in.Healed, in.frontendsLate = true, in.lastFrontendStops()
-	in.joinsLate = in.Scenario.Topology.Together &&
-		slices.ContainsFunc(in.cluster.Present(scenario.RoleMetadata), (*cluster.Member).Blank)
+	in.joinsLate = in.metadataHostJoinsLate()
 	for _, m := range in.cluster.Members {
 		m.Host.Resume()                                    // a permanent fault may have paused it
 		m.Host.CrashAtCall(math.MaxInt64, world.CrashKill) // cancels a crash that is due at the nth system call
@@ -80,6 +79,18 @@ func (in *Injector) SendExcuses() (excuses []outcome.Excuse) {
 		add(outcome.LastFrontend, lastFrontendExtra)
 	}
 	return excuses
+}
+
+// metadataHostJoinsLate reports whether a metadata host has lost its data, and the service must wait for it. That is
+// the case if the catalog has no leader, because such a host does not vote at once. With "chasqui serve" it is also the
+// case while the host has not started yet, because its other roles wait for it to join.
+func (in *Injector) metadataHostJoinsLate() bool {
+	hosts := in.cluster.Present(scenario.RoleMetadata)
+	if in.Scenario.Topology.Together && slices.ContainsFunc(hosts, (*cluster.Member).Blank) {
+		return true
+	}
+	hasLostData := func(m *cluster.Member) bool { return m.Rejoin }
+	return in.cluster.Witness.Leader(witness.CatalogGroup) == "" && slices.ContainsFunc(hosts, hasLostData)
 }
 
 // lastFrontendStops reports whether a frontend is stopping, and each other frontend is stopping too or has a fault

@@ -30,3 +30,15 @@ func TestOnlyTheStopOfTheLastFrontendGivesSendsMoreTime(t *testing.T) {
 		}
 	}
 }
+
+func TestSendsWaitForAWipedMetadataHostOnlyWhileTheCatalogHasNoLeader(t *testing.T) {
+	c := cluster.New(kernel.New(scenario.Steady(), nil), cluster.Config{})
+	c.Build()
+	in := New(c)
+	hosts := c.Present(scenario.RoleMetadata)
+	require.False(t, in.metadataHostJoinsLate(), "an ordinary election gives no more time")
+	hosts[0].Rejoin = true
+	require.True(t, in.metadataHostJoinsLate())
+	require.NoError(t, c.Witness.Line(hosts[1].Spec.Name, "level=INFO msg=leads group=catalog term=2"))
+	require.False(t, in.metadataHostJoinsLate())
+}
