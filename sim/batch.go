@@ -37,6 +37,8 @@ type Batch struct {
 	Draw func(seed uint64) *scenario.Scenario
 	// StopAt ends the batch when that many seeds have failed; 0 means never.
 	StopAt int
+	// FailFast ends each run soon after its first violation. Its result then lacks the later violations.
+	FailFast bool
 	// Unordered reports each seed as soon as it has finished, instead of in the order of the seeds.
 	Unordered bool
 	// Stuck is passed to each run as Options.Stuck. It is called if a simulated process never yields.
@@ -99,7 +101,8 @@ func (r Repetition) run(s *scenario.Scenario, program *wasi.Program, options Opt
 	if !r.repeats(result) {
 		return result, nil
 	}
-	repetition := Options{Expect: records, Stuck: options.Stuck, Progress: options.Progress, skipFinalChecks: true}
+	repetition := Options{Expect: records, Stuck: options.Stuck, Progress: options.Progress, failFast: options.failFast,
+		skipFinalChecks: true}
 	again, err := Run(s, program, repetition)
 	if err != nil {
 		return nil, fmt.Errorf("second run: %w", err)
@@ -127,7 +130,7 @@ func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outc
 				if s == nil {
 					return
 				}
-				result, err := b.Repeat.run(s, program, Options{Stuck: b.Stuck, sought: b.sought})
+				result, err := b.Repeat.run(s, program, Options{Stuck: b.Stuck, sought: b.sought, failFast: b.FailFast})
 				state.finish(position, seedRun{seed: s.Seed, result: result, err: err})
 			}
 		})

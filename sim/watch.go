@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"chasqui/linearizability"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
 )
@@ -23,13 +24,13 @@ func (r *run) reportProgress() {
 	}
 }
 
-// errFound ends a run that has violated one of the rules in Options.sought.
-var errFound = errors.New("a sought rule is broken")
+// errFound ends a run early, because it has violated a rule.
+var errFound = errors.New("a rule is violated")
 
-// watchSought ends the run within a second after a rule in Options.sought is violated. It reschedules itself until
-// then.
-func (r *run) watchSought() {
-	if len(r.options.sought) == 0 {
+// watchViolations ends the run within a second after a violation, if Options.sought or Options.failFast ask for that.
+// It reschedules itself until then.
+func (r *run) watchViolations() {
+	if len(r.options.sought) == 0 && !r.options.failFast {
 		return
 	}
 	// CheckResponses turns the problems that the clients have found into violations. Its first argument is the rule to
@@ -47,7 +48,28 @@ func (r *run) watchSought() {
 		r.World.Fail(errFound)
 		return
 	}
-	r.World.Aside(r.World.Now()+progressEvery, r.watchSought)
+	r.World.Aside(r.World.Now()+progressEvery, r.watchViolations)
+}
+
+// watchHistory applies the rules to the history so far after each round of a storm but the last, if Options.failFast is
+// set. The history of other runs is checked only at their end, because their faulty phase is short.
+func (r *run) watchHistory() {
+	if !r.options.failFast {
+		return
+	}
+	options := historyOptions(r.Scenario, false, nil)
+	check := func() {
+		history := r.PeekHistory()
+		if len(linearizability.Check(history, options).Violations) > 0 {
+			r.Result.History = history
+			r.Result.JudgeHistory(options, r.Checked)
+			r.cutShort = true
+			r.World.Fail(errFound)
+		}
+	}
+	for _, end := range r.Scenario.RoundEnds() {
+		r.World.Aside(end, check)
+	}
 }
 
 // stuckAfter is the real time after which a process that has not yielded counts as stuck.

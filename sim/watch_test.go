@@ -7,8 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/linearizability"
+	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
 	"chasqui/sim/internal/kernel"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/world"
 )
@@ -50,4 +53,38 @@ func TestAProgramThatNeverWaitsIsNoticed(t *testing.T) {
 		time.Sleep(10 * stuckAfter)
 		require.LessOrEqual(t, len(stuck), 1)
 	})
+}
+
+// failingFast returns a run of a storm without hosts.
+func failingFast(t *testing.T) *run {
+	r := &run{Base: harness.New(kernel.New(scenario.Draw(scenario.StormSeeds+1), nil), cluster.Config{})}
+	r.options.failFast = true
+	t.Cleanup(r.World.Close)
+	return r
+}
+
+func TestARunThatFailsFastEndsAfterItsFirstViolation(t *testing.T) {
+	r := failingFast(t)
+	r.LogsMayFork = true // there are no clients whose responses could be checked
+	r.watchViolations()
+	r.World.At(4500*time.Millisecond, func() { r.Violate(outcome.RuleExit, "a host has panicked") })
+	require.ErrorIs(t, r.World.Run(time.Minute, nil), errFound)
+	require.Equal(t, 5*time.Second, r.World.Now())
+}
+
+func TestAStormThatFailsFastEndsAfterTheRoundWithAWrongHistory(t *testing.T) {
+	r := failingFast(t)
+	r.watchHistory()
+	ends := r.Scenario.RoundEnds()
+	require.Len(t, ends, 4)
+	r.World.At(ends[0]+time.Second, func() {
+		receive := linearizability.Operation{Kind: linearizability.Receive, Queue: r.Scenario.Workload.Queues[0].Name}
+		r.Recorder.End(r.Recorder.Begin(receive), func(op *linearizability.Operation) {
+			op.Outcome = linearizability.OK
+			op.Messages = []linearizability.Message{{MessageID: "1", Body: "never sent", Handle: "h", ReceiveCount: 1}}
+		})
+	})
+	require.ErrorIs(t, r.World.Run(time.Minute, nil), errFound)
+	require.Equal(t, ends[1], r.World.Now())
+	require.Contains(t, r.Result.Rules(), string(linearizability.Invented))
 }

@@ -47,7 +47,8 @@ The batch exits with code 8 if that is less than 90 % of the operations with an 
 A failure leaves a directory with story.md, timeline.html, porcupine.html, history.jsonl, config.json and replay.sh. If
 --for ends a batch before it has run all --seeds, a line names the seeds that were skipped.
 
-To check determinism, one seed in ten and each failing seed run a second time.
+A run ends soon after its first violation, whereas "sim replay" continues to the end. To check determinism, one seed in
+ten and each failing seed run a second time.
 
 Examples:
 
@@ -132,7 +133,7 @@ func (c *runCommand) batch(program *loaded) error {
 	}
 	running := map[uint64]func(){} // what ends the progress messages of a seed
 	batch := sim.Batch{Seeds: c.Seeds, For: c.For, Workers: c.Workers, Repeat: c.repetition(), StopAt: c.StopAt,
-		Unordered: c.QuickStart, Stuck: stuck}
+		FailFast: true, Unordered: c.QuickStart, Stuck: stuck}
 	batch.Draw = func(uint64) *scenario.Scenario {
 		s := order.next()
 		if running[s.Seed] == nil { // a seed may be named twice

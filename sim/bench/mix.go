@@ -16,9 +16,9 @@ import (
 
 // Mix measures how much CPU time a batch with a mix of seeds needs to find injected bugs.
 //
-// A search runs the seeds as "sim run" does: it skips none, ends none early, and includes the second runs. It ends at
-// the first seed that fails with the bug and passes without it. That control run does not count, and neither does the
-// loading of programs. Seeds run one at a time, because CPU time is measured for the whole process.
+// A search runs the seeds as "sim run" does: it skips none, and includes the second runs. It ends at the first seed
+// that fails with the bug and passes without it. That control run does not count, and neither does the loading of
+// programs. Seeds run one at a time, because CPU time is measured for the whole process.
 type Mix struct {
 	// Program has the Bugs behind switches: see bugs.BuildSwitched.
 	Program *wasi.Program
@@ -125,7 +125,7 @@ func (m *Mix) runSeed(bug string, seed uint64) (violated []string, cpu time.Dura
 	if version := scenario.Draw(seed).Versions; version != "" {
 		program.Other(version)
 	}
-	batch := sim.Batch{First: seed, Seeds: 1, Stuck: m.Stuck}
+	batch := sim.Batch{First: seed, Seeds: 1, FailFast: true, Stuck: m.Stuck}
 	if bug == "" {
 		batch.Repeat = sim.RepeatNone
 	}

@@ -177,19 +177,26 @@ func delayed(faults []Fault, by time.Duration) []Fault {
 	return faults
 }
 
-// RoundRemovals returns a removal for each round of a storm but the last, and none for other scenarios. The later
-// rounds take the place of a round that is removed. The removals must be used in their order.
-func (s *Scenario) RoundRemovals() (removals []Removal) {
+// RoundEnds returns when each round of a storm but the last ends, and nothing for other scenarios.
+func (s *Scenario) RoundEnds() (ends []time.Duration) {
 	if !IsStorm(s.Seed) {
 		return nil
 	}
-	rounds := int((s.FaultyPhase - small.faultyMin) / roundLength)
-	for round := rounds - 1; round >= 0; round-- {
-		start := firstFault + time.Duration(round)*roundLength
+	for end := roundLength; end <= s.FaultyPhase-small.faultyMin; end += roundLength {
+		ends = append(ends, firstFault+end)
+	}
+	return ends
+}
+
+// RoundRemovals returns a removal for each round of a storm but the last, and none for other scenarios. The later
+// rounds take the place of a round that is removed. The removals must be used in their order.
+func (s *Scenario) RoundRemovals() (removals []Removal) {
+	for _, end := range slices.Backward(s.RoundEnds()) {
+		start := end - roundLength
 		removals = append(removals, func(s *Scenario) {
 			var faults []Fault
 			for _, f := range s.Faults {
-				if f.At >= start+roundLength {
+				if f.At >= end {
 					f.At -= roundLength
 				} else if f.At >= start {
 					continue
