@@ -17,7 +17,9 @@ func TestSmallSeedsAimAtEachOperationAndRepeatFaults(t *testing.T) {
 		for i, f := range s.Faults {
 			if f.Aim != nil {
 				aimed[f.Aim.During]++
-				require.Greater(t, f.Aim.Times, 1)
+				if f.Kind != HalfOpen { // a pair seed drops connections once during an operation, and then all of them
+					require.Greater(t, f.Aim.Times, 1)
+				}
 				require.GreaterOrEqual(t, f.At, s.anyFaultFrom())
 			}
 			again = again || f.For > 0 && slices.ContainsFunc(s.Faults[:i], func(earlier Fault) bool {

@@ -20,7 +20,7 @@ func TestSeedsMeetEveryPair(t *testing.T) {
 	for _, row := range apart {
 		for a := range strings.FieldsSeq(row.some) {
 			for b := range strings.FieldsSeq(row.others) {
-				require.True(t, slices.ContainsFunc(unmet, func(p Pair) bool {
+				assert.True(t, slices.ContainsFunc(unmet, func(p Pair) bool {
 					return p.Feature == a && p.Other == b || p.Feature == b && p.Other == a
 				}), "seeds have %s together with %s", a, b)
 			}
