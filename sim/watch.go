@@ -7,6 +7,7 @@ import (
 	"chasqui/linearizability"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
+	"chasqui/sim/workload"
 )
 
 // This file has three observers of a run in progress: the progress report, the early exit once a rule of interest is
@@ -60,6 +61,7 @@ func (r *run) watchHistory() {
 	options := historyOptions(r.Scenario, false, nil)
 	check := func() {
 		history := r.PeekHistory()
+		assumeRetries(history, r.World.Now())
 		if len(linearizability.Check(history, options).Violations) > 0 {
 			r.Result.History = history
 			r.Result.JudgeHistory(options, r.Checked)
@@ -69,6 +71,16 @@ func (r *run) watchHistory() {
 	}
 	for _, end := range r.Scenario.RoundEnds() {
 		r.World.Aside(end, check)
+	}
+}
+
+// assumeRetries gives the greatest number of tries to the operations that are still open at now. A client records its
+// tries only when the operation ends, but each of them may already have had an effect.
+func assumeRetries(history []linearizability.Operation, now time.Duration) {
+	for i := range history {
+		if op := &history[i]; op.Outcome == linearizability.Unknown && op.Return >= int64(now) {
+			op.Tries = workload.TriesMax
+		}
 	}
 }
 

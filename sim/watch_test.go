@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,4 +88,24 @@ func TestAStormThatFailsFastEndsAfterTheRoundWithAWrongHistory(t *testing.T) {
 	require.ErrorIs(t, r.World.Run(time.Minute, nil), errFound)
 	require.Equal(t, ends[1], r.World.Now())
 	require.Contains(t, r.Result.Rules(), string(linearizability.Invented))
+}
+
+func TestASendThatIsStillOpenMayHaveBeenRetried(t *testing.T) {
+	r := failingFast(t)
+	r.watchHistory()
+	queue := r.Scenario.Workload.Queues[0].Name
+	end := r.Scenario.RoundEnds()[0]
+	r.World.At(end-time.Second, func() {
+		r.Recorder.Begin(linearizability.Operation{Kind: linearizability.Send, Queue: queue, Body: "retried"})
+		for i := range 2 {
+			receive := linearizability.Operation{Kind: linearizability.Receive, Queue: queue}
+			r.Recorder.End(r.Recorder.Begin(receive), func(op *linearizability.Operation) {
+				id := fmt.Sprint(i)
+				op.Outcome = linearizability.OK
+				op.Messages = []linearizability.Message{{MessageID: id, Body: "retried", Handle: id, ReceiveCount: 1}}
+			})
+		}
+	})
+	require.NotErrorIs(t, r.World.Run(end+time.Second, nil), errFound)
+	require.Empty(t, r.Result.Rules())
 }

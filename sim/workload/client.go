@@ -12,9 +12,11 @@ import (
 	"chasqui/linearizability"
 )
 
-// How a request is retried, as SDKs do.
+// TriesMax is how often a client sends a request at most, including its retries.
+const TriesMax = 4
+
+// How long a client waits before a retry, as SDKs do.
 const (
-	triesMax     = 4
 	backoffFirst = 100 * time.Millisecond
 	backoffMost  = 2 * time.Second
 )
@@ -77,7 +79,7 @@ func (c *client) call(action string, body []byte, wait time.Duration) reply {
 		case result == done:
 			r.outcome = linearizability.OK
 			return r
-		case again && e.try < triesMax && !c.single:
+		case again && e.try < TriesMax && !c.single:
 			if result == maybe {
 				r.doubtful = true
 				if c.doubts != nil {

@@ -208,7 +208,7 @@ func (c *connection) contentType() string {
 func (c *connection) service() string { return cmp.Or(c.form, "sqs") }
 
 // attempt is what an SDK says of a try.
-func (e *exchange) attempt() string { return fmt.Sprintf("attempt=%d; max=%d", e.try, triesMax) }
+func (e *exchange) attempt() string { return fmt.Sprintf("attempt=%d; max=%d", e.try, TriesMax) }
 
 // appendForm appends what has the form of a signature.
 func (c *connection) appendForm(b []byte, now time.Time) []byte {
