@@ -169,7 +169,13 @@ func (r *run) finishResult() {
 	for _, m := range r.Cluster.Members {
 		res.Hosts = append(res.Hosts, m.Spec.Name)
 	}
-	if !r.cutShort && !r.options.skipFinalChecks {
+	res.CutShort = r.cutShort
+	switch {
+	case r.options.skipFinalChecks:
+	case r.cutShort:
+		r.Faults.CountEffects()
+		res.Count(r.Injected, r.Effective, r.Checked)
+	default:
 		r.runFinalChecks()
 	}
 }

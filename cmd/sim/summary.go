@@ -36,8 +36,11 @@ func seedLine(r *outcome.Result) string {
 	for _, f := range r.Injected {
 		faults[f.Kind.Term()] += f.Number
 	}
-	return fmt.Sprintf("seed %-16d %s: %s; porcupine %s",
-		r.Scenario.Seed, verdictWords[r.Verdict()], faultsText(faults), r.Coverage.Text())
+	checked := "porcupine " + r.Coverage.Text()
+	if r.CutShort && r.OperationsWithEffect == 0 {
+		checked = "stopped before porcupine ran"
+	}
+	return fmt.Sprintf("seed %-16d %s: %s; %s", r.Scenario.Seed, verdictWords[r.Verdict()], faultsText(faults), checked)
 }
 
 // faultsText counts some faults, and names the most frequent terms. faults has their numbers by term.

@@ -85,6 +85,8 @@ type Result struct {
 	Difference *world.Difference
 	// Repeated says that the scenario has run a second time, to check determinism.
 	Repeated bool `json:"-"`
+	// CutShort says that the run was ended soon after a violation, and so lacks its later faults and checks.
+	CutShort bool `json:",omitempty"`
 	// VirtualTime is how long the run took in its world, RealTime on the machine it ran on.
 	VirtualTime, RealTime time.Duration
 	// RecoveredAfter is the time from the end of the faults until everything had drained, or until that was given up.

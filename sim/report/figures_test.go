@@ -151,3 +151,14 @@ func TestSeedsAndNamedScenariosStayWithinThePromises(t *testing.T) {
 		assert.Equal(t, named.Name == "metadata-gone", gather(played(s)).excess != nil, named.Name)
 	}
 }
+
+func TestARunThatWasCutShortClaimsNoRecovery(t *testing.T) {
+	r := playedText(t, "8s power backend-1 for 5s")
+	r.Violate(9*time.Second, outcome.RuleAnswer, "a wrong answer")
+	r.VirtualTime = 10 * time.Second
+	r.CutShort = true
+	text := gather(r).course()
+	assert.Contains(t, text, "a replay continues to the end")
+	assert.NotContains(t, text, "were delivered")
+	assert.NotContains(t, text, "ended by")
+}

@@ -163,11 +163,14 @@ func (f *facts) course() string {
 	if r.Real {
 		world = "real"
 	}
-	text := fmt.Sprintf("The run: %s of %s time, %s by %s (%d failed, %d with an unknown outcome); %s, which ended by %s",
+	text := fmt.Sprintf("The run: %s of %s time, %s by %s (%d failed, %d with an unknown outcome); %s",
 		seconds(r.VirtualTime), world, count(len(r.History), "operation"), count(len(f.threads()), "client thread"),
-		failed, unknown, count(len(f.spans), "fault"), seconds(r.Scenario.FaultyPhase))
-	if staying := f.staying(); staying != "" {
-		text += ", except " + staying
+		failed, unknown, count(len(f.spans), "fault"))
+	if r.VirtualTime >= r.Scenario.FaultyPhase || !r.CutShort {
+		text += ", which ended by " + seconds(r.Scenario.FaultyPhase)
+		if staying := f.staying(); staying != "" {
+			text += ", except " + staying
+		}
 	}
 	if points := slices.Sorted(maps.Keys(r.Scenario.Failpoints)); len(points) > 0 {
 		text += "; failpoints were enabled on " + shorten(strings.Join(points, ", "), lineTextMax)
@@ -177,6 +180,9 @@ func (f *facts) course() string {
 	}
 	if slices.Contains(f.rules(), "drains") {
 		return text + fmt.Sprintf("; %s later, messages were still undelivered.", seconds(r.RecoveredAfter))
+	}
+	if r.CutShort {
+		return text + ". It was stopped soon after the violation; a replay continues to the end."
 	}
 	return text + fmt.Sprintf("; all messages were delivered %s after that.", seconds(r.RecoveredAfter))
 }
