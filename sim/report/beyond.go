@@ -40,8 +40,10 @@ type peers struct {
 	name  string
 	hosts []int
 	// spared is how many of them may be lost at a time.
-	spared   int
-	recovery string
+	spared int
+	// wrongClocks is how many of their clocks may jump ahead: any number that is no majority.
+	wrongClocks int
+	recovery    string
 }
 
 // founders returns the hosts of a role with which a cell begins.
@@ -60,7 +62,8 @@ func (f *facts) founders(role string, cell int) (hosts []int) {
 func (f *facts) peers() (all []peers) {
 	t := &f.result.Scenario.Topology
 	voters := func(name string, hosts []int, most int, recovery string) {
-		all = append(all, peers{name, hosts, (min(len(hosts), most) - 1) / 2, recovery})
+		count := min(len(hosts), most)
+		all = append(all, peers{name, hosts, (count - 1) / 2, count / 2, recovery})
 	}
 	metadata := f.founders(scenario.RoleMetadata, 0)
 	if t.Together {
@@ -74,7 +77,7 @@ func (f *facts) peers() (all []peers) {
 	voters("metadata hosts", metadata, len(metadata), recoverCatalog)
 	for _, role := range []string{scenario.RoleFrontend, scenario.RoleBalancer} {
 		hosts := f.founders(role, 0)
-		all = append(all, peers{role + "s", hosts, len(hosts) - 1, recoverHost})
+		all = append(all, peers{role + "s", hosts, len(hosts) - 1, len(hosts), recoverHost})
 	}
 	return slices.DeleteFunc(all, func(p peers) bool { return len(p.hosts) == 0 })
 }
@@ -152,7 +155,7 @@ func (f *facts) tooManyClocks(p peers, faults []span) *excess {
 			return s.kind == scenario.WallJump && s.arg >= wrongClock.Milliseconds() && slices.Contains(s.on, h)
 		})
 	})
-	if len(wrong) <= p.spared || p.recovery == recoverHost {
+	if len(wrong) <= p.wrongClocks {
 		return nil
 	}
 	return &excess{"the clocks of a majority jump ahead (" + f.names(wrong) + "), so timeouts and retention end early",

@@ -126,6 +126,8 @@ func TestFaultsBeyondThePromisesHaveTheirRecovery(t *testing.T) {
 		{"zones 2\n8s zone-outage zone-1 for ever", recoverAny},
 		{"8s stop frontend-1 frontend-2 for ever", recoverHost},
 		{"8s wall-jump backend-1 backend-2 by 60000", recoverAll},
+		{"backends 4\nreplicas 4\n8s wall-jump backend-1 backend-2 by 60000", ""},
+		{"backends 4\nreplicas 4\n8s wall-jump backend-1 backend-2 backend-3 by 60000", recoverAll},
 	} {
 		got := ""
 		if e := gather(playedText(t, c[0])).excess; e != nil {

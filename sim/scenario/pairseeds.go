@@ -167,6 +167,9 @@ func drawPairSeed(seed uint64) *Scenario {
 		at = steps[i](at + d.moment(0, time.Second))
 	}
 	d.FaultyPhase = max(d.FaultyPhase, at)
+	if r.hasEvenVoters() {
+		d.maybeSplitClocks()
+	}
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 	return s
 }
@@ -288,6 +291,20 @@ func (d *drawer) chooseEvenVoters() func(at time.Duration) (end time.Duration) {
 		d.Faults = append(d.Faults, f)
 		return at + f.For + time.Second
 	}
+}
+
+// maybeSplitClocks may set the clocks of half of a slot's voters a year ahead. They are no quorum, so the time of the
+// slot must not follow them. The jump is permanent, so the seed must keep its voters. Half of such seeds keep
+// exact clocks, because a jump makes the checkers tolerate seconds of clock skew in the whole run.
+func (d *drawer) maybeSplitClocks() {
+	keepsVoters := !slices.ContainsFunc(d.Faults, Fault.isSevere) && !d.HasEnding()
+	if !keepsVoters || d.random.IntN(2) == 0 {
+		return
+	}
+	hosts := d.founders(RoleBackend)
+	d.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	half := hosts[:d.Topology.ReplicaCount()/2]
+	d.Faults = append(d.Faults, Fault{Kind: WallJump, At: d.FaultyPhase - stepTime, On: half, Arg: leap.Milliseconds()})
 }
 
 // founders returns the hosts that have a role from the beginning.

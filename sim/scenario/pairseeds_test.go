@@ -78,3 +78,17 @@ func TestTheTablesOfStatesNameFeaturesThatExist(t *testing.T) {
 		assert.Subset(t, names, strings.Fields(features))
 	}
 }
+
+func TestSomeSeedsSetHalfOfTheClocksAhead(t *testing.T) {
+	splits := 0
+	for number := range uint64(roundSeeds) {
+		s := Draw(SmallSeeds + 1 + pairEvery*(roundSeeds+number)) // the first round with an even number of voters
+		for _, f := range s.Faults {
+			if f.Kind == WallJump {
+				assert.Len(t, f.On, s.Topology.ReplicaCount()/2, "seed %d", s.Seed)
+				splits++
+			}
+		}
+	}
+	assert.Positive(t, splits)
+}
