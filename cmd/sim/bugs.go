@@ -28,7 +28,7 @@ type bugsCommand struct {
 	Porcupine bool          `help:"Count a bug as found only if porcupine catches it, and ignore all other checkers."`
 	List      bool          `help:"Only list the bugs, each with its component and the rule or test that must catch it."`
 	Markdown  bool          `help:"Only print a table of the bugs in Markdown."`
-	Source    string        `help:"Source directory of chasqui, into which the bugs are injected." default:"." type:"path"`
+	Source    string        `help:"Source directory of chasqui, into which the bugs are injected." default:"." type:"existingdir"`
 	First     uint64        `help:"First seed." default:"1"`
 	CPU       time.Duration `name:"cpu" help:"CPU time per bug after which no new seed starts." default:"10m"`
 	Workers   int           `help:"Number of seeds that run in parallel." default:"2"`

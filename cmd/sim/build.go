@@ -11,7 +11,7 @@ import (
 
 type buildCommand struct {
 	Out    string `arg:"" help:"Output file." type:"path"`
-	Source string `help:"Source directory of chasqui." default:"." type:"path"`
+	Source string `help:"Source directory of chasqui." default:"." type:"existingdir"`
 	Bug    string `help:"Inject this bug (see: sim bugs --list)." xor:"what"`
 
 	Release string `help:"Build this release commit from the git history of the source." placeholder:"COMMIT" xor:"what"`

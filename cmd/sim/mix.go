@@ -18,7 +18,7 @@ type mixCommand struct {
 	Rounds int           `help:"Number of searches for each bug, each with another first seed." default:"5"`
 	First  uint64        `help:"First seed of the first search." default:"1"`
 	CPU    time.Duration `name:"cpu" help:"CPU time after which a search gives up." default:"6m"`
-	Source string        `help:"Source directory of chasqui, into which the bugs are injected." default:"." type:"path"`
+	Source string        `help:"Source directory of chasqui, into which the bugs are injected." default:"." type:"existingdir"`
 }
 
 // Help is shown by sim mix --help.

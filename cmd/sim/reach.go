@@ -21,7 +21,7 @@ type reachCommand struct {
 	Workers int      `help:"Number of seeds that run in parallel." default:"2"`
 	Out     string   `help:"Directory for the coverage profile and the HTML report." default:"bin/reach"`
 	Keep    string   `help:"Directory for failed runs." default:"sim-failures"`
-	Source  string   `help:"Source directory of chasqui." default:"." type:"path"`
+	Source  string   `help:"Source directory of chasqui." default:"." type:"existingdir"`
 }
 
 // Help is shown by sim reach --help.
