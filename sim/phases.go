@@ -83,6 +83,8 @@ func (r *run) runPhases() error {
 	if err := r.drain(); err != nil {
 		return err
 	}
+	// The rest is short, and tells whether messages that did not arrive in time are lost.
+	r.options.failFast = false
 	r.eachWorkload(harness.Workload.Recovered)
 	if err := r.Pass(kernel.SettleTime); err != nil {
 		return err
