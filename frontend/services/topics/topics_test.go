@@ -128,6 +128,44 @@ func TestAQueueThatIsAwayGetsItsMessagesLater(t *testing.T) {
 	}
 }
 
+// TestOnlyTheFailedEntriesOfABatchAreDeliveredAgain takes each partition of a subscriber down in turn.
+func TestOnlyTheFailedEntriesOfABatchAreDeliveredAgain(t *testing.T) {
+	for down := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			w, c, topic := servicetest.NewTopic(t, "orders")
+			c.PushTo(w, nil)
+			url := c.Create("billing", "ChasquiDelivery", "exactlyOnce", "ChasquiPartitions", "2")
+			subscribe := []string{"TopicArn", topic, "Protocol", "sqs", "Endpoint", frontendtest.ARNOf("billing")}
+			c.Topic("Subscribe", append(subscribe, servicetest.RawDelivery...)...)
+			record, err := w.GetQueue(t.Context(), testAccount, "billing")
+			require.NoError(t, err)
+			w.SetRefuse(func(_ uint16, command *queue.Command) error {
+				if command.Partition.Queue == record.ID && int(command.Partition.Partition) == down {
+					return backend.ErrUnavailable
+				}
+				return nil
+			})
+
+			batch := []string{"TopicArn", topic}
+			var sent []string
+			for i := range 10 {
+				entry := fmt.Sprint("PublishBatchRequestEntries.member.", i+1)
+				sent = append(sent, strconv.Itoa(i))
+				batch = append(batch, entry+".Id", sent[i], entry+".Message", sent[i])
+			}
+			require.Len(t, c.Topic("PublishBatch", batch...).All("Successful", "member", "Id"), len(sent))
+			w.SetRefuse(nil)
+			time.Sleep(time.Minute)
+
+			var received []string
+			for range sent {
+				received = append(received, frontendtest.Bodies(c.Receive(url))...)
+			}
+			require.ElementsMatch(t, sent, received)
+		})
+	}
+}
+
 // TestAnHTTPServerConfirmsItsSubscription follows a server through its subscription, with a message that it refuses at
 // first.
 func TestAnHTTPServerConfirmsItsSubscription(t *testing.T) {
