@@ -110,7 +110,7 @@ func (p *native) resume(t *thread) {
 }
 
 // stop ends all threads, by making them panic with Killed where they are parked. Their deferred calls run, but network
-// operations in them fail.
+// operations in them fail, and they end at any call that blocks.
 func (p *native) stop() {
 	if !p.running {
 		return
@@ -131,6 +131,9 @@ const noTimeout time.Duration = -1
 
 // park blocks the current thread until unpark wakes it, or for at most d. It reports whether that time expired.
 func (p *native) park(d time.Duration) (expired bool) {
+	if !p.running { // a deferred call of a thread that stop is ending
+		panic(Killed{})
+	}
 	t := p.current
 	if t == nil {
 		internalError("%s: a call from outside of the host's threads", p.host.name)
