@@ -8,19 +8,20 @@ import (
 	"time"
 )
 
-// mailbox follows the messages of a queue that only one workload uses. Bodies are unique.
+// mailbox follows the messages of a queue that only one workload uses. Each send has its own body, but a standard queue
+// may store a send that is retried twice, as two messages with different IDs.
 type mailbox struct {
 	queue string
 	// call makes one request, and returns the response.
 	call func(action string, request any) ([]byte, error)
 
-	sent    int      // attempts to send
-	owed    []string // the bodies that were acknowledged, and whose deletion was not asked for, in order
-	deleted []string // the bodies whose deletion was acknowledged
+	sent    int       // attempts to send
+	owed    []string  // the bodies that were acknowledged, and whose deletion was not asked for, in order
+	deleted []receipt // the messages whose deletion was acknowledged
 }
 
 // receipt is a message that was received.
-type receipt struct{ Body, ReceiptHandle string }
+type receipt struct{ MessageID, Body, ReceiptHandle string }
 
 // queueURL returns a URL of a queue. Servers read only its path.
 func queueURL(queue string) string { return "http://localhost/000000000000/" + queue }
@@ -61,9 +62,16 @@ func (b *mailbox) delete(r receipt) error {
 	b.owed = slices.DeleteFunc(b.owed, func(body string) bool { return body == r.Body })
 	_, err := b.call("DeleteMessage", map[string]any{"QueueUrl": queueURL(b.queue), "ReceiptHandle": r.ReceiptHandle})
 	if err == nil {
-		b.deleted = append(b.deleted, r.Body)
+		b.deleted = append(b.deleted, r)
 	}
 	return err
+}
+
+// wasDeleted reports whether the deletion of a message was acknowledged.
+func (b *mailbox) wasDeleted(r receipt) bool {
+	return slices.ContainsFunc(b.deleted, func(deleted receipt) bool {
+		return deleted.Body == r.Body && (b.isFIFO() || deleted.MessageID == r.MessageID)
+	})
 }
 
 // The mailbox is drained with drainPause between two receives, and gives up after drainPauses of them.
@@ -76,7 +84,7 @@ func (b *mailbox) drain(sleep func(time.Duration)) error {
 	for pauses := 0; pauses < drainPauses; {
 		receipts, err := b.receive(10)
 		for _, r := range receipts {
-			if slices.Contains(b.deleted, r.Body) {
+			if b.wasDeleted(r) {
 				return fmt.Errorf("%s delivers %.40q, which was deleted", b.queue, r.Body)
 			}
 			if b.isFIFO() && slices.Index(b.owed, r.Body) > 0 {
