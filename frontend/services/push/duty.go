@@ -52,7 +52,10 @@ type Duty struct {
 	claim
 	// offered is since when claim.next could know that the duty falls to it. It is zero if the duty does not.
 	offered time.Time
-	stages  [stageCount]stageFailure
+	// offeredFor says for how long other frontends have been claim.next during this decline. They continue from there if
+	// they become next again, because two frontends with bad links may take turns for ever.
+	offeredFor map[string]time.Duration
+	stages     [stageCount]stageFailure
 	probes
 }
 
@@ -88,7 +91,11 @@ func (d *Duty) stateLocked() dutyState {
 		}
 	}
 	offers := s.cause != nil && d.next != "" && d.nextFitness == fit
-	if d.offered = cmp.Or(d.offered, now); !offers {
+	if s.cause == nil || d.nextFitness != fit {
+		d.offeredFor = nil
+	}
+	d.offered = cmp.Or(d.offered, now.Add(-d.offeredFor[d.next]))
+	if !offers {
 		d.offered = time.Time{}
 	}
 	s.standsBy = offers || d.behindNext && d.unreached != nil || d.untested()
@@ -103,7 +110,11 @@ func (d *Duty) untested() bool { return d.standsIn && d.next != "" && d.probedAt
 func (d *Duty) setClaim(c claim) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if c.next != d.next {
+	if c.next != d.next && !d.offered.IsZero() {
+		if d.offeredFor == nil {
+			d.offeredFor = map[string]time.Duration{}
+		}
+		d.offeredFor[d.next] = node.Since(d.pusher.host.Clock, d.offered)
 		d.offered = time.Time{}
 	}
 	d.claim = c
