@@ -218,10 +218,15 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 	if roles.lastFrontend {
 		return roles, lastFrontend(c.ID)
 	}
-	if roles.backend { // the last check: the catalog refuses if too few hosts would be left
-		if err := roles.manager.SetHostState(asked, c.ID, state); err != nil {
+	// The last check: the catalog refuses if too few hosts would be left. A removal always asks it, because the status
+	// needs no leader, and so may be too old to show that the host stores replicas.
+	if roles.backend || state == catalog.Leaving {
+		err := roles.manager.SetHostState(asked, c.ID, state)
+		isNoBackend := !roles.backend && errors.Is(err, metadata.ErrNoSuchIdentity)
+		if err != nil && !isNoBackend {
 			return roles, err
 		}
+		roles.backend = !isNoBackend
 	}
 	// The other metadata hosts must not wait for a lost one while its replicas are made anew.
 	if state == catalog.Leaving && roles.votes && !roles.answers {

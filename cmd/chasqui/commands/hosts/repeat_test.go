@@ -36,6 +36,8 @@ type machines struct {
 	catalog *catalog.Catalog
 	voters  []string
 	lost    []string
+	// staleStatus leaves the backend hosts out of the status, as metadata hosts do that have not replayed their log yet.
+	staleStatus bool
 	// steps is how many more steps a command takes before it is interrupted. A call has two: the request arrives, and
 	// the answer arrives.
 	steps     int
@@ -164,6 +166,9 @@ func (m *machines) status(id string) *metadata.Status {
 		status.Backends = append(status.Backends, metadata.BackendStatus{Host: *h,
 			Registration: metadata.RegistrationAccepted,
 			State:        m.catalog.HostState(h.ID).State})
+	}
+	if m.staleStatus {
+		status.Backends = nil
 	}
 	for _, cell := range m.catalog.Cells() {
 		status.Cells = append(status.Cells, metadata.CellStatus{CellView: metadata.CellView{Cell: cell,
@@ -409,6 +414,15 @@ func TestRevokeSaysHowAMetadataHostReturns(t *testing.T) {
 		}
 		require.Equal(t, "d was a metadata host. To replace it: chasqui host invite d --role metadata+all\n",
 			said.String())
+	})
+}
+
+func TestARemovalDoesNotTrustAStaleStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := after(t, "a b c d", loses("c"))
+		m.staleStatus = true
+		require.Error(t, hostRemove("c")(t.Context(), m), "c still has a replica")
+		require.Equal(t, catalog.Leaving, m.catalog.HostState("c").State)
 	})
 }
 
