@@ -83,7 +83,7 @@ func (r *run) runPhases() error {
 	if err := r.drain(); err != nil {
 		return err
 	}
-	// The rest is short, and tells whether messages that did not arrive in time are lost.
+	// Only the final checks can tell a lost message from a late one, so the run now continues after a violation.
 	r.options.failFast = false
 	r.eachWorkload(harness.Workload.Recovered)
 	if err := r.Pass(kernel.SettleTime); err != nil {
@@ -171,10 +171,9 @@ func (r *run) finishResult() {
 	for _, m := range r.Cluster.Members {
 		res.Hosts = append(res.Hosts, m.Spec.Name)
 	}
-	res.CutShort = r.cutShort
 	switch {
 	case r.options.skipFinalChecks:
-	case r.cutShort:
+	case res.CutShort:
 		r.Faults.CountEffects()
 		res.Count(r.Injected, r.Effective, r.Checked)
 	default:

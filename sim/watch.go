@@ -45,7 +45,7 @@ func (r *run) watchViolations() {
 	}
 	// Needs reports whether one of the violated rules is sought.
 	if violated := r.Result.Rules(); len(violated) > 0 && r.Needs(violated...) {
-		r.cutShort = true
+		r.Result.CutShort = true
 		r.World.Fail(errFound)
 		return
 	}
@@ -65,7 +65,7 @@ func (r *run) watchHistory() {
 		if len(linearizability.Check(history, options).Violations) > 0 {
 			r.Result.History = history
 			r.Result.JudgeHistory(options, r.Checked)
-			r.cutShort = true
+			r.Result.CutShort = true
 			r.World.Fail(errFound)
 		}
 	}
