@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // Messages with long delays (deferred messages; see delay.go) can be many, and can wait for years. So the slot's leader
 // spills those that are due last into segments of their own (batches of messages on disk; see spill.go). It reloads
@@ -147,54 +144,6 @@ func (p *partition) spilledExpired(l *segmentList, number uint64, m *message, no
 	default:
 		return p.expired(m, nowMs)
 	}
-}
-
-// DueSegments returns up to limit delayed segments that the leader should reload now. The partitions take turns: the
-// result has the first segment of each partition, then the second, and so on.
-//
-// The callback dueBy returns a time for each partition, and messages that are due by that time should be resident. A
-// partition is left out if the callback hasMemory returns false.
-//
-// nextShortDueMs is the earliest due time in the segments of all partitions that may have spilled ordinary delays,
-// rounded down to a whole second. It is math.MaxInt64 if there is no such partition.
-func (s *State) DueSegments(dueBy func(id PartitionID, hasShortDelays bool) int64, hasMemory func(PartitionID) bool,
-	limit int) (due []PendingReload, nextShortDueMs int64) {
-	var ids []PartitionID
-	nextShortDueMs = math.MaxInt64
-	for id, p := range s.partitions {
-		l := p.spilledDelayed
-		if l == nil {
-			continue
-		}
-		ids = append(ids, id)
-		if l.hasShortDelays {
-			nextShortDueMs = min(nextShortDueMs, l.first().oldestMs/1000*1000)
-		}
-	}
-	slices.SortFunc(ids, PartitionID.Compare)
-
-	var turns [][]PendingReload // turns[i] has segment i of each partition
-	for _, id := range ids {
-		p := s.partitions[id]
-		byMs := dueBy(id, p.spilledDelayed.hasShortDelays)
-		turn := 0
-		p.spilledDelayed.closed.Ascend(func(seg segment) bool {
-			if seg.oldestMs/1000 > byMs/1000 || turn == limit { // segments are ordered only by whole seconds
-				return false
-			}
-			if turn == 0 && !hasMemory(id) { // asked only once, and only if a segment is due
-				return false
-			}
-			if turn == len(turns) {
-				turns = append(turns, nil)
-			}
-			turns[turn] = append(turns[turn], s.pendingReload(p, &seg))
-			turn++
-			return true
-		})
-	}
-	due = slices.Concat(turns...)
-	return due[:min(len(due), limit)], nextShortDueMs
 }
 
 // SegmentsToDelete returns the delayed segments that must be reloaded before the delete command c. An operator can

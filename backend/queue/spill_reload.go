@@ -1,13 +1,18 @@
 package queue
 
+import (
+	"math"
+	"slices"
+)
+
 // Receives see only resident messages (those in memory). A long backlog is in segments on disk (spill.go), and so is
 // the older part of a message log that a consumer group reads (log.go). The slot's leader must reload these segments
 // before consumers run out of messages. This file has the queries with which package slot decides when to reload, and
 // which segment. They change no replicated state.
 //
 // The main backlog (partition.spilledMain) has the spilled messages of a FIFO queue. On a standard queue, it has only
-// those that are visible and have no message group. Delayed messages and tenants have their own queries, in
-// spill_delayed.go and spill_tenants.go.
+// those that are visible and have no message group. Delayed messages have their own query, DueSegments, and so do
+// tenants (spill_tenants.go).
 
 // SplitPending reports whether partition id is waiting to be split (split.go). All its segments must then be reloaded.
 func (s *State) SplitPending(id PartitionID) bool {
@@ -285,6 +290,54 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 		return true
 	})
 	return early
+}
+
+// DueSegments returns up to limit delayed segments that the leader should reload now. The partitions take turns: the
+// result has the first segment of each partition, then the second, and so on.
+//
+// The callback dueBy returns a time for each partition, and messages that are due by that time should be resident. A
+// partition is left out if the callback hasMemory returns false.
+//
+// nextShortDueMs is the earliest due time in the segments of all partitions that may have spilled ordinary delays,
+// rounded down to a whole second. It is math.MaxInt64 if there is no such partition.
+func (s *State) DueSegments(dueBy func(id PartitionID, hasShortDelays bool) int64, hasMemory func(PartitionID) bool,
+	limit int) (due []PendingReload, nextShortDueMs int64) {
+	var ids []PartitionID
+	nextShortDueMs = math.MaxInt64
+	for id, p := range s.partitions {
+		l := p.spilledDelayed
+		if l == nil {
+			continue
+		}
+		ids = append(ids, id)
+		if l.hasShortDelays {
+			nextShortDueMs = min(nextShortDueMs, l.first().oldestMs/1000*1000)
+		}
+	}
+	slices.SortFunc(ids, PartitionID.Compare)
+
+	var turns [][]PendingReload // turns[i] has segment i of each partition
+	for _, id := range ids {
+		p := s.partitions[id]
+		byMs := dueBy(id, p.spilledDelayed.hasShortDelays)
+		turn := 0
+		p.spilledDelayed.closed.Ascend(func(seg segment) bool {
+			if seg.oldestMs/1000 > byMs/1000 || turn == limit { // segments are ordered only by whole seconds
+				return false
+			}
+			if turn == 0 && !hasMemory(id) { // asked only once, and only if a segment is due
+				return false
+			}
+			if turn == len(turns) {
+				turns = append(turns, nil)
+			}
+			turns[turn] = append(turns[turn], s.pendingReload(p, &seg))
+			turn++
+			return true
+		})
+	}
+	due = slices.Concat(turns...)
+	return due[:min(len(due), limit)], nextShortDueMs
 }
 
 // Command returns the command that reloads the segment. records are the segment's records, or nil if it is active.
