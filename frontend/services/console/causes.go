@@ -12,9 +12,9 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend"
+	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/console/fields"
 	"chasqui/metadata/catalog"
 )
 

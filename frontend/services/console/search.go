@@ -13,7 +13,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend"
-	"chasqui/frontend/services/console/fields"
+	"chasqui/frontend/fields"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"

@@ -18,7 +18,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/services/console/fields"
+	"chasqui/frontend/fields"
 	"chasqui/metadata"
 	"chasqui/node"
 )

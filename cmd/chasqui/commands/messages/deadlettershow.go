@@ -10,8 +10,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
-	"chasqui/frontend/services/console/fields"
 )
 
 type deadLetterShowCommand struct {

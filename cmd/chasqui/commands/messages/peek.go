@@ -13,8 +13,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
-	"chasqui/frontend/services/console/fields"
 )
 
 type peekCommand struct {
