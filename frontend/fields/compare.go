@@ -49,8 +49,8 @@ func Compare(dead, waiting [][]Field) Comparison {
 		}
 	}
 	for _, t := range traits {
-		if float64(t.Dead) >= nearlyAll*float64(len(dead)) && !t.Missing && t.Name != form &&
-			len(c.Traits) < traitsMax {
+		isUsual := t.Missing || t.Name == form || t.Name == topicField // of all messages in most queues
+		if float64(t.Dead) >= nearlyAll*float64(len(dead)) && !isUsual && len(c.Traits) < traitsMax {
 			c.Traits = append(c.Traits, t)
 		}
 	}

@@ -11,6 +11,9 @@ const escapeDepthMax = 3
 
 // occursIn reports whether a text has the filter's text, as it is written or with the escapes of JSON.
 func (f Filter) occursIn(text string) bool {
+	if !f.anchor.mayOccurIn(text) {
+		return false
+	}
 	for depth := 0; !strings.Contains(strings.ToLower(text), f.text); depth++ {
 		if depth == escapeDepthMax || !strings.Contains(text, `\`) {
 			return false

@@ -5,6 +5,9 @@
 // customer.country or items.sku. It can also be a message attribute, or the message group. [Filter] finds messages,
 // [Compare] finds the fields that distinguish dead letters from waiting messages, and [Change] replaces the value of a
 // field.
+//
+// If a body is the envelope of an SNS notification, its fields and attributes are those of the message in it. The
+// envelope's own fields, such as TopicArn and Subject, can be named too.
 package fields
 
 import (
@@ -70,17 +73,18 @@ const (
 func Of(m *Message) []Field {
 	var all []Field
 	add := func(name, value string) { all = append(all, Field{name, short(value)}) }
-	is := "text"
-	if walk(m.Body, func(name string, value jsontext.Value, _ int64) {
-		if name != "" && len(all) < fieldsMax {
-			add(name, textOf(value))
-		}
-	}) {
-		is = "JSON"
+	if e := envelopeOf(m.Body); e == nil {
+		all = bodyFields(m.Body)
 	} else {
-		all = nil
+		all = bodyFields(*e.Message)
+		add(topicField, e.TopicArn)
+		if e.Subject != nil {
+			add(subjectField, *e.Subject)
+		}
+		for name, value := range e.published().Attributes {
+			add(AttributePrefix+name, value)
+		}
 	}
-	add(form, is)
 	for name, value := range m.Attributes {
 		add(AttributePrefix+name, value)
 	}
@@ -89,6 +93,19 @@ func Of(m *Message) []Field {
 	}
 	slices.SortFunc(all, compare)
 	return slices.Compact(all)
+}
+
+// bodyFields returns the first fields of a body, and its form.
+func bodyFields(body string) (all []Field) {
+	isJSON := walk(body, "", func(name string, value jsontext.Value, _ int64) {
+		if name != "" && len(all) < fieldsMax {
+			all = append(all, Field{name, short(textOf(value))})
+		}
+	})
+	if !isJSON {
+		return []Field{{form, "text"}}
+	}
+	return append(all, Field{form, "JSON"})
 }
 
 // short returns the beginning of a long value.
@@ -103,8 +120,8 @@ func compare(a, b Field) int {
 	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Value, b.Value))
 }
 
-// values returns the values of a field.
-func (m *Message) values(field string) (values []string) {
+// values returns the values of a field, without a look into an envelope.
+func (m *Message) values(field string) []string {
 	name, isAttribute := strings.CutPrefix(field, AttributePrefix)
 	value, found := m.Attributes[name]
 	switch {
@@ -114,12 +131,17 @@ func (m *Message) values(field string) (values []string) {
 		return nil
 	case field == Group:
 		return []string{m.Group}
-	case field == form && walk(m.Body, func(string, jsontext.Value, int64) {}):
+	case field == form && isJSON(m.Body):
 		return []string{"JSON"}
 	case field == form:
 		return []string{"text"}
 	}
-	if !walk(m.Body, func(name string, value jsontext.Value, _ int64) {
+	return bodyValues(m.Body, field)
+}
+
+// bodyValues returns the values of a field in a body.
+func bodyValues(body, field string) (values []string) {
+	if !walk(body, field, func(name string, value jsontext.Value, _ int64) {
 		if name == field {
 			values = append(values, textOf(value))
 		}
@@ -129,25 +151,62 @@ func (m *Message) values(field string) (values []string) {
 	return values
 }
 
+func isJSON(body string) bool { return walk(body, "", func(string, jsontext.Value, int64) {}) }
+
+func isInBody(field string) bool { return !strings.HasPrefix(field, AttributePrefix) && field != Group }
+
+// hasValue reports whether the field's value is this one, or what Of shortens it to.
+func (f Field) hasValue(value string) bool { return value == f.Value || short(value) == f.Value }
+
 // Has reports whether a message has a field with this value, or with one that Of shortens to it.
 func (m *Message) Has(f Field) bool {
-	return slices.ContainsFunc(m.values(f.Name), func(value string) bool {
-		return value == f.Value || short(value) == f.Value
-	})
+	has := func(m *Message) bool { return slices.ContainsFunc(m.values(f.Name), f.hasValue) }
+	if !isInBody(f.Name) && has(m) {
+		return true
+	}
+	if f.Name == Group || f.Name != form && !mayHave(m.Body, f) {
+		return false
+	}
+	e := envelopeOf(m.Body)
+	if e == nil {
+		return has(m)
+	}
+	return has(e.published()) || f.Name != form && has(m)
+}
+
+// mayHave reports whether a body may have a field, or an envelope an attribute. It is much faster than parsing.
+func mayHave(body string, f Field) bool {
+	name := strings.TrimPrefix(f.Name, AttributePrefix)
+	name = name[strings.LastIndexByte(name, '.')+1:]
+	return anchorOf(f.Value).mayOccurIn(body) && anchorOf(name).mayOccurIn(body)
 }
 
 // lacks reports whether a message could have a field, and has none.
 func (m *Message) lacks(field string) bool {
-	inBody := !strings.HasPrefix(field, AttributePrefix) && field != Group
-	object := strings.HasPrefix(strings.TrimLeft(m.Body, " \t\r\n"), "{") &&
-		walk(m.Body, func(string, jsontext.Value, int64) {})
-	return len(m.values(field)) == 0 && (!inBody || object)
+	if e := envelopeOf(m.Body); e != nil {
+		if isInBody(field) && !describesMessage(field) {
+			return e.published().lacksOwn(field)
+		}
+		if len(e.published().values(field)) > 0 {
+			return false
+		}
+	}
+	return m.lacksOwn(field)
+}
+
+// lacksOwn is lacks without a look into an envelope.
+func (m *Message) lacksOwn(field string) bool {
+	if len(m.values(field)) > 0 {
+		return false
+	}
+	return !isInBody(field) || strings.HasPrefix(strings.TrimLeft(m.Body, " \t\r\n"), "{") && isJSON(m.Body)
 }
 
 // Filter finds messages.
 type Filter struct {
-	text  string // in small letters
-	field Field  // with the empty name if the text names none
+	text   string // in small letters
+	anchor anchor
+	field  Field // with the empty name if the text names none
 }
 
 // NewFilter returns a filter for messages that have a text in their body or in an attribute. Small and capital letters
@@ -155,7 +214,8 @@ type Filter struct {
 // attribute are found too.
 func NewFilter(text string) Filter {
 	field, _ := Parse(text) // another text is only a text
-	return Filter{strings.ToLower(text), field}
+	text = strings.ToLower(text)
+	return Filter{text, anchorOf(text), field}
 }
 
 // Match reports whether the filter finds a message.
@@ -171,50 +231,6 @@ func (f Filter) Match(m *Message) bool {
 	return f.field.Name != "" && (m.Has(f.field) || m.Has(Field{AttributePrefix + f.field.Name, f.field.Value}))
 }
 
-// set returns a JSON body in which a field has another value. If old is not nil, only values that are equal to it
-// change. Everything else stays as it is, to the blank. A text stays a text, and becomes no number. If the object has
-// no such field, it gets one. The error says why the body cannot be changed.
-func set(body string, f Field, old *string) (string, error) {
-	var changed strings.Builder
-	done, missing := 0, true
-	isJSON := walk(body, func(name string, value jsontext.Value, end int64) {
-		if name != f.Name {
-			return
-		}
-		missing = false
-		if old == nil || textOf(value) == *old {
-			changed.WriteString(body[done : int(end)-len(value)])
-			changed.Write(valueLike(value.Kind(), f.Value))
-			done = int(end)
-		}
-	})
-	whole := strings.TrimRight(body, " \t\r\n")
-	switch {
-	case !isJSON || !strings.HasSuffix(whole, "}"):
-		return "", errors.New("the body is not a JSON object")
-	case !missing:
-		return changed.String() + body[done:], nil
-	case strings.Contains(f.Name, "."):
-		return "", fmt.Errorf("the body has no field %s", f.Name)
-	}
-	open := len(whole) - 1
-	comma := ","
-	if strings.HasSuffix(strings.TrimRight(whole[:open], " \t\r\n"), "{") {
-		comma = ""
-	}
-	name, _ := jsontext.AppendQuote(nil, f.Name) // whose error is about invalid UTF-8, which is replaced
-	return body[:open] + comma + string(name) + ":" + string(valueLike(0, f.Value)) + body[open:], nil
-}
-
-// valueLike returns a text as a value in the place of one of a kind.
-func valueLike(kind jsontext.Kind, text string) []byte {
-	if value := jsontext.Value(text); kind != '"' && value.IsValid() && value.Kind() != '{' && value.Kind() != '[' {
-		return value
-	}
-	quoted, _ := jsontext.AppendQuote(nil, text)
-	return quoted
-}
-
 // textOf returns a value as people write it.
 func textOf(value jsontext.Value) string {
 	if value.Kind() != '"' {
@@ -225,12 +241,13 @@ func textOf(value jsontext.Value) string {
 }
 
 // walk calls visit with each value in a JSON text that is neither an object nor a list, with its place and where it
-// ends. It returns false if the text is no JSON, perhaps after some calls.
-func walk(text string, visit func(name string, value jsontext.Value, end int64)) bool {
+// ends. It returns false if the text is no JSON, perhaps after some calls. Unless toward is empty, walk may skip the
+// values that are not at that place.
+func walk(text, toward string, visit func(name string, value jsontext.Value, end int64)) bool {
 	d := jsontext.NewDecoder(
 		bytes.NewBufferString(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true),
 	)
-	if walkValue(d, "", 0, visit) != nil {
+	if walkValue(d, "", toward, 0, visit) != nil {
 		return false
 	}
 	_, err := d.ReadToken()
@@ -238,9 +255,10 @@ func walk(text string, visit func(name string, value jsontext.Value, end int64))
 }
 
 func walkValue(
-	d *jsontext.Decoder, place string, depth int, visit func(name string, value jsontext.Value, end int64),
+	d *jsontext.Decoder, place, toward string, depth int, visit func(name string, value jsontext.Value, end int64),
 ) error {
-	if depth > depthMax || len(place) > placeMax {
+	isElsewhere := toward != "" && !strings.HasPrefix(toward, place)
+	if isElsewhere || depth > depthMax || len(place) > placeMax {
 		return d.SkipValue()
 	}
 	kind := d.PeekKind()
@@ -265,7 +283,7 @@ func walkValue(
 				name = place + "." + name
 			}
 		}
-		if err := walkValue(d, name, depth+1, visit); err != nil {
+		if err := walkValue(d, name, toward, depth+1, visit); err != nil {
 			return err
 		}
 	}
