@@ -55,6 +55,7 @@
 //	cachetopology.go  its slot members and leaders
 //	client.go         the client, and its basic requests
 //	deletion.go       deleting and restoring queues
+//	present.go        which of many queues exist or can be restored
 //	attempts.go       finding the leader, retries and hedging
 //	routing.go        choosing the shard, if the catalog is split into shards
 //	methods.go        the RPC methods

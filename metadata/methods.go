@@ -27,6 +27,8 @@ const (
 	MethodRecentQueue rpc.Method = 46
 	// MethodDeletedQueue is MethodGetQueue for the most recently deleted queue of a name, while it can be restored.
 	MethodDeletedQueue rpc.Method = 47
+	// MethodPresentQueues selects the queues that exist or can be restored: QueueKeys -> QueueKeys. Leader only.
+	MethodPresentQueues rpc.Method = 50
 	// MethodLocateQueue finds a queue, even a deleted one, by its ID: LocateQueueRequest -> QueueLocation. Leader only.
 	MethodLocateQueue rpc.Method = 38
 

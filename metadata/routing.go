@@ -33,7 +33,7 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, allSh
 		return 0, false, nil
 	}
 	switch method {
-	case MethodListQueues, MethodListSources, MethodListDeleted, MethodListPushed:
+	case MethodListQueues, MethodListSources, MethodListDeleted, MethodListPushed, MethodPresentQueues:
 		return 0, true, nil
 	case MethodChange, MethodAdminister:
 		command, err := catalog.DecodeCommand(body)
@@ -86,6 +86,8 @@ func Merge(method rpc.Method, request []byte, responses [][]byte) ([]byte, error
 	switch method {
 	case MethodListPushed:
 		return mergePushed(responses)
+	case MethodPresentQueues:
+		return mergePresent(responses)
 	case MethodListDeleted:
 		limit, err := listLimit(method, request)
 		if err != nil {

@@ -85,6 +85,7 @@ func (w *World) WithdrawPurge(ctx context.Context, record *catalog.Queue) error 
 }
 
 func (w *World) GetQueue(_ context.Context, account, name string) (*catalog.Queue, error) {
+	w.Lookups.Add(1)
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	if w.Unreachable {
@@ -94,10 +95,28 @@ func (w *World) GetQueue(_ context.Context, account, name string) (*catalog.Queu
 	if !ok {
 		return nil, metadata.ErrNoSuchQueue
 	}
-	return record, nil
+	read := *record
+	read.AsOf = w.Catalog.LastVersion()
+	return &read, nil
+}
+
+func (w *World) PresentQueues(_ context.Context, keys []metadata.QueueKey) (present []metadata.QueueKey, err error) {
+	w.Lookups.Add(1)
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	if w.Unreachable {
+		return nil, metadata.ErrUnavailable
+	}
+	for _, key := range keys {
+		if w.Catalog.IsPresent(key.Account, key.Name) {
+			present = append(present, key)
+		}
+	}
+	return present, nil
 }
 
 func (w *World) DeletedQueue(_ context.Context, account, name string) (*catalog.Queue, error) {
+	w.Lookups.Add(1)
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	if w.Unreachable {

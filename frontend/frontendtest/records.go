@@ -3,6 +3,8 @@ package frontendtest
 import (
 	"cmp"
 	"context"
+	"errors"
+	"math"
 	"sync"
 
 	"chasqui/metadata"
@@ -50,6 +52,8 @@ func (r *Records) Renew(ctx context.Context, account, name string) (*catalog.Que
 	record, err := r.world.GetQueue(ctx, account, name)
 	if err == nil {
 		r.Store(record)
+	} else if errors.Is(err, metadata.ErrNoSuchQueue) {
+		r.Invalidate(account, name, math.MaxUint64)
 	}
 	return record, err
 }

@@ -58,6 +58,8 @@ type World struct {
 
 	// SubscriptionsRead counts the records in all lists of subscriptions.
 	SubscriptionsRead atomic.Int64
+	// Lookups counts the requests that look queues up by name.
+	Lookups atomic.Int64
 	// Mute makes the metadata service leave calls of Refresh without an answer.
 	Mute atomic.Bool
 	// ReadOnly makes the metadata service fail changes of attributes.

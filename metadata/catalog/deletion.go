@@ -192,6 +192,15 @@ func (c *Catalog) DeletedQueue(account, name string) (record *Queue, ok bool) {
 	return &last, true
 }
 
+// IsPresent reports whether Queue or DeletedQueue finds a queue of this name.
+func (c *Catalog) IsPresent(account, name string) bool {
+	if _, exists := c.Queue(account, name); exists {
+		return true
+	}
+	t := c.lastDeleted(account, name)
+	return t != nil && t.isRestorable(c.nowMs)
+}
+
 // lastDeleted returns the tombstone of the most recently deleted queue with this name, or nil.
 func (c *Catalog) lastDeleted(account, name string) (last *Tombstone) {
 	end := &Tombstone{Queue: &Queue{Account: account, Name: name, ID: math.MaxUint64, Version: math.MaxUint64}}

@@ -43,6 +43,7 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 		metadata.MethodGetQueue:        typedHandler(cs.getQueue),
 		metadata.MethodRecentQueue:     typedHandler(cs.recentQueue),
 		metadata.MethodDeletedQueue:    typedHandler(cs.deletedQueue),
+		metadata.MethodPresentQueues:   typedHandler(cs.presentQueues),
 		metadata.MethodLocateQueue:     typedHandler(cs.locateQueue),
 		metadata.MethodListQueues:      typedHandler(cs.listQueues),
 		metadata.MethodListSources:     typedHandler(cs.listDeadLetterSources),

@@ -249,7 +249,7 @@ func TestServerRefusesWhatClientsMayNot(t *testing.T) {
 		metadata.MethodListQueues: {nil, {0xff}}, metadata.MethodListSources: {nil, {0xff}}, metadata.MethodListDeleted: {nil,
 			{0xff}}, metadata.MethodListPushed: {nil, {0xff}},
 		metadata.MethodHeartbeat:    {nil, msgpack.Encode(&metadata.HeartbeatInfo{})},
-		metadata.MethodDeletedQueue: {nil, {0x93}},
+		metadata.MethodDeletedQueue: {nil, {0x93}}, metadata.MethodPresentQueues: {nil, {0x93}},
 	} {
 		for _, body := range bodies {
 			_, err := c.servers[0].answer(t.Context(), method, body)

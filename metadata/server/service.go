@@ -87,6 +87,19 @@ func (cs *catalogService) deletedQueue(ctx context.Context, key *metadata.QueueK
 	return result, nil
 }
 
+// presentQueues returns those of the queues that exist or can be restored.
+func (cs *catalogService) presentQueues(ctx context.Context, keys *metadata.QueueKeys) (*metadata.QueueKeys, error) {
+	var present metadata.QueueKeys
+	err := cs.read(ctx, func(c *catalog.Catalog) {
+		for _, key := range *keys {
+			if c.IsPresent(key.Account, key.Name) {
+				present = append(present, key)
+			}
+		}
+	})
+	return &present, err
+}
+
 // lookUp returns a queue's record from this host's catalog, or a result with the code NoSuchQueue.
 func (cs *catalogService) lookUp(key *metadata.QueueKey) (*catalog.Result, error) {
 	result := &catalog.Result{Code: catalog.NoSuchQueue}

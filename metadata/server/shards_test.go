@@ -96,6 +96,15 @@ func TestQueuesInShards(t *testing.T) {
 			found, err := others[0].RestorableQueues(ctx, shop, "queue-")
 			require.NoError(t, err)
 			require.Len(t, found, 1)
+			asked := []metadata.QueueKey{{Account: shop, Name: "never-created"}}
+			for _, name := range names {
+				asked = append(asked, metadata.QueueKey{Account: shop, Name: name})
+			}
+			for _, c := range others {
+				present, err := c.PresentQueues(ctx, asked)
+				require.NoError(t, err)
+				require.ElementsMatch(t, asked[1:], present, "the queues of all shards, and the one that can be restored")
+			}
 			where, err := others[0].LocateQueue(ctx, "", "", deleted.ID)
 			require.NoError(t, err)
 			require.Nil(t, where.Queue, "without its name a record cannot be found")

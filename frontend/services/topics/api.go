@@ -52,6 +52,9 @@ type Caller struct {
 	Known, Signed bool
 	// DoubtsLinks says that a link without a secret only makes the service send the endpoint a whole one.
 	DoubtsLinks bool
+
+	// catalogVersion is the version of the catalog at which presentTopic has read the topic's record.
+	catalogVersion uint64
 }
 
 // Latest returns a record with all changes that were answered before the call. Error: metadata.ErrNoSuchQueue.

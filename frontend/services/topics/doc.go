@@ -17,6 +17,7 @@
 //	feed.go               delivers messages to subscriptions, and retries later
 //	deliver.go            stores them in the queue of a subscriber, if its policy allows that
 //	deleted.go            delivers to a deleted queue while it can be restored
+//	gone.go               skips the subscriptions whose queues are gone for good
 //	promise.go            limits retries to what the delivery guarantee of a subscriber's queue allows
 //	expiry.go             gives messages up before they expire, or counts them
 //	redrive.go            delivers the messages that are redriven from a dead-letter queue

@@ -139,6 +139,9 @@ func (s *Service) sendOrEnqueue(
 	if isQueue {
 		p = s.subscriberPromise(quick, sub)
 	}
+	if p.missing && sub.dropsIfGone != (metadata.QueueKey{}) {
+		t.audience.outdated.Store(true)
+	}
 	if isQueue && p.allowsDirectSend() {
 		left = nil
 		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), p, messages)

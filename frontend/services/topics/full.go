@@ -76,9 +76,10 @@ func atLimit(err error) bool {
 	return errors.Is(err, backend.ErrThrottled) || errors.Is(err, backend.ErrUnavailable) && backend.IsOverloaded(err)
 }
 
-// checkRoom returns an error if a subscription that wants one of the messages is still full.
-func (s *Service) checkRoom(ctx context.Context, c *Caller, t *topic, messages []*published) error {
-	for _, sub := range t.subscriptions {
+// checkRoom returns an error if one of the subscriptions wants one of the messages, and is still full.
+func (s *Service) checkRoom(ctx context.Context, c *Caller, t *topic, subscriptions []*subscription,
+	messages []*published) error {
+	for _, sub := range subscriptions {
 		at, full := s.full.get(sub)
 		if !full || sub.isPending() || !slices.ContainsFunc(messages, func(m *published) bool { return t.passes(sub, m) }) {
 			continue

@@ -32,6 +32,8 @@ type promise struct {
 	err                      error
 	// outlivesDeletion says that the queue exists, and would still get the messages if it were deleted.
 	outlivesDeletion bool
+	// missing says that no queue would get the messages.
+	missing bool
 	// deleted is the last record of the queue, if the queue is deleted but still gets messages (deleted.go).
 	deleted *catalog.Queue
 }
@@ -45,7 +47,7 @@ func (s *Service) promiseOf(ctx context.Context, to queue.Target, includeDeleted
 	}
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
-		return promise{}
+		return promise{missing: true}
 	case err != nil:
 		return promise{err: err}
 	}

@@ -184,11 +184,12 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 	if err := s.checkKey(ctx, t.arn.Account, t.settings[topicKey]); err != nil { // else some would get their messages
 		return slices.Repeat([]error{err}, len(messages))
 	}
-	if err := s.checkRoom(ctx, c, t, messages); err != nil {
+	audience := s.audienceOf(ctx, t, c.catalogVersion)
+	if err := s.checkRoom(ctx, c, t, audience.live, messages); err != nil {
 		return slices.Repeat([]error{err}, len(messages))
 	}
 	var feeds []*feed
-	for _, one := range t.subscriptions {
+	for _, one := range audience.live {
 		if chosen := s.filterMessages(t, one, messages); len(chosen) > 0 {
 			feeds = append(feeds, &feed{sub: one, chosen: chosen, failed: chosen, err: metadata.ErrUnavailable})
 		}
@@ -197,6 +198,7 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 	if err := s.settle(ctx, c, t, messages, feeds); err != nil {
 		return slices.Repeat([]error{err}, len(messages))
 	}
+	s.dropForGone(t, audience, messages)
 	for i, m := range messages {
 		for _, f := range feeds {
 			if slices.Contains(f.failed, m) {

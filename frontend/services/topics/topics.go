@@ -37,6 +37,8 @@ type Subscriptions interface {
 	SubscriptionsTo(ctx context.Context, account, topic, endpoint string) ([]*catalog.Queue, error)
 	// DeletedQueue returns the last record of a deleted queue that can be restored. It needs feature.DeliveryToDeleted.
 	DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
+	// PresentQueues returns those of the queues that exist or can be restored. It needs feature.PresentQueues.
+	PresentQueues(ctx context.Context, keys []metadata.QueueKey) ([]metadata.QueueKey, error)
 }
 
 // Service answers the actions of SNS, and gives messages to subscribers. Its methods may be called concurrently.
@@ -122,7 +124,7 @@ func (s settings) text() (string, error) {
 	return protocol.PlainJSON(set)
 }
 
-// topic is a topic with its subscriptions, as they were at one version of its record. It does not change.
+// topic is a topic with its subscriptions, as they were at one version of its record. Only audience changes.
 type topic struct {
 	record *catalog.Queue
 	arn    sns.ARN
@@ -130,6 +132,8 @@ type topic struct {
 	subscriptions []*subscription
 	// filters has the filters of the subscriptions by protocol, because a message can have a text for each protocol.
 	filters map[string]*filter.Set
+	// audience says which subscriptions a publish must visit; see gone.go.
+	audience audienceCache
 }
 
 // subscription is one subscription of a topic. It does not change.
@@ -140,6 +144,9 @@ type subscription struct {
 	filter *filter.Policy // nil if it gets all messages
 	// filterIndex is the index of the filter in topic.filters.
 	filterIndex int
+	// dropsIfGone is the subscriber's queue, if messages are dropped while that queue is gone. It is zero for a server,
+	// and for a subscription that is pending or has a dead-letter queue.
+	dropsIfGone metadata.QueueKey
 }
 
 func (s *subscription) isPending() bool { return s.settings[subscriptionPending] == isTrue }
@@ -219,6 +226,7 @@ func (s *Service) presentTopic(ctx context.Context, c *Caller) (*topic, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.catalogVersion = record.AsOf
 	key := metadata.QueueKey{Account: record.Account, Name: record.Name}
 	if known, ok := s.known.get(key, record.Version); ok {
 		return known, nil
@@ -293,6 +301,10 @@ func (s *Service) subscriptionOf(record *catalog.Queue) (*subscription, error) {
 		return nil, err
 	}
 	one := &subscription{record: record, arn: s.ARN(record), settings: found}
+	if found[subscriptionProtocol] == protocolSQS && found[subscriptionDeadLetter] == "" && !one.isPending() {
+		to := one.queue()
+		one.dropsIfGone = metadata.QueueKey{Account: to.Account, Name: to.Name}
+	}
 	if text := found[subscriptionFilter]; text != "" {
 		if one.filter, err = filter.Parse(text, filterScope(found)); err != nil {
 			return nil, fmt.Errorf("the filter of %s cannot be read: %w", one.arn, err)

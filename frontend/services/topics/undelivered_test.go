@@ -86,9 +86,9 @@ func TestWhatAQueueCannotTakeIsInTheDeadLetterQueue(t *testing.T) {
 func TestAReasonEndsWithOneFullStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c, topic := servicetest.NewTopic(t, "orders")
-		gone := strings.NewReplacer(":sns:", ":sqs:", "orders", "gone").Replace(topic)
-		c.Topic("Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", gone)
+		c.SubscribeQueue(topic, "gone")
 		c.Topic("Publish", "TopicArn", topic, "Message", "m")
+		deleteForGood(t, w, c, topic, "gone")
 		time.Sleep(time.Minute)
 		problems := w.Host.Problems.Problems()
 		require.Len(t, problems, 1)

@@ -13,6 +13,8 @@ const (
 	ClockJumps = 13
 	// DeliveryToDeleted lets topics deliver to a deleted queue for as long as it can be restored.
 	DeliveryToDeleted = 13
+	// PresentQueues lets frontends call metadata.MethodPresentQueues.
+	PresentQueues = 13
 	// ScheduleOwners lets only the user or role that has created a schedule replace it.
 	ScheduleOwners = 13
 	// SealedPasswords encrypts the passwords of HTTPS subscribers. Earlier frontends would send no password.
