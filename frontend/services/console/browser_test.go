@@ -59,7 +59,8 @@ func TestInABrowser(t *testing.T) {
 		{"only a queue with a leader offers to move a message", noMoveWithoutALeader},
 		{"trouble leads to its remedy", troubleLeadsOn},
 		{"a redrive names paused targets", redriveIntoAPause},
-		{"a user with few rights", userWithFewRights},
+		{"a user with few rights", userWithFewRights}, {"a read-only login has no buttons that fail", readOnlyLogin},
+		{"a redrive says what it has moved", redriveIsCounted},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
 	} {
@@ -128,6 +129,12 @@ func (p *tab) until(expression string) {
 		}
 		require.NoError(p, chromedp.Do(ctx, chromedp.Sleep(30*time.Millisecond)), expression)
 	}
+}
+
+// do runs a script in the page.
+func (p *tab) do(script string) {
+	p.Helper()
+	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](script)))
 }
 
 // press presses keys, one after the other.
@@ -283,6 +290,7 @@ func leavesWhileRead(p *tab) {
 		EventSource = class extends EventSource { constructor(url) { super(url); window.watched = url; } };
 		document.querySelector('.messages a[href$="/0-1"]').click()`)))
 	p.until(hasText + "('SenderId') && " + hasText + "('card declined')")
+	p.until(hasText + "('ID 01000000-0000-0000-0000-000000000000')")
 	p.until("/id=.{36}/.test(window.watched)") // without the ID, the history lacks its end
 	p.fake.mu.Lock()
 	p.fake.queues["orders"].messages = p.fake.queues["orders"].messages[1:]
@@ -878,7 +886,87 @@ func userWithFewRights(p *tab) {
 	require.NoError(p, chromedp.Do(p.ctx, chromedp.SendKeys(chromedp.CSS("input[name=key]"), "AKIAEXAMPLE"),
 		chromedp.SendKeys(chromedp.CSS("input[name=secret]"), "a secret"+kb.Enter)))
 	p.until(hasText + "('bob, account') && " + hasText + "('orders') && !" + hasText + "('thumbnails')")
-	p.open("queues/"+fakeAccount+"/orders", hasText+"('No policy allows you to perform this action: ReceiveMessage')")
+	p.open("queues/"+fakeAccount+"/orders", hasText+"('you need the permission sqs:ReceiveMessage')")
+	p.hasOnlyButtonsThatRead()
+	p.open("queues", hasText+"('orders')")
+	p.hasOnlyButtonsThatRead()
+
+	permit := func(actions ...string) {
+		p.fake.mu.Lock()
+		defer p.fake.mu.Unlock()
+		p.fake.permits = func(action, _ string) bool { return slices.Contains(actions, action) }
+		p.console.looks.forget()
+	}
+	permit("GetQueueAttributes", "ReceiveMessage")
+	p.open("queues/"+fakeAccount+"/orders/0-1", hasText+"('SenderId')")
+	p.hasOnlyButtonsThatRead()
+	permit("GetQueueAttributes", "SetQueueAttributes")
+	p.open("queues/"+fakeAccount+"/orders", hasText+"('Pause…') && !"+hasText+"('Purge…')")
+	p.click("Pause…")
+	permit("GetQueueAttributes")
+	p.do("document.querySelector('dialog .main').click()")
+	p.until(hasText + "('not authorized to perform: sqs:SetQueueAttributes')")
+}
+
+// hasOnlyButtonsThatRead requires that no button of the page would change something.
+func (p *tab) hasOnlyButtonsThatRead() {
+	p.Helper()
+	others, err := chromedp.Run(p.ctx, chromedp.Evaluate[[]string](`[...document.querySelectorAll('main button')]
+		.filter((b) => !b.closest('th, .choice')).map((b) => b.textContent)
+		.filter((text) => !/^(Search|Refresh|Show more|Copy as aws command)$/.test(text))`))
+	require.NoError(p, err)
+	require.Empty(p, others)
+}
+
+func readOnlyLogin(p *tab) {
+	p.console.config.Open, p.console.config.Secrets = false, [][]byte{[]byte("secret")}
+	p.fake.queues["invoices-dead"].task = map[string]any{"Status": "RUNNING"}
+	p.fake.queues["orders"].messages[0].Receive = 1
+	_, hash, _ := strings.Cut(Link([]byte("secret"), p.url, "alice", true, time.Now(), p.console.host.Random), "#")
+	for _, page := range [][2]string{
+		{"#" + hash, "All is well"}, {"queues", "Recently deleted"}, {"queues/ACCOUNT/orders", "card declined"},
+		{"queues/ACCOUNT/orders-dead", "card declined"}, {"queues/ACCOUNT/orders/0-1", "SenderId"},
+		{"queues/ACCOUNT/orders-dead/0-1", "SenderId"}, {"topics", "payments.fifo"}, {"topics/ACCOUNT/orders", "invoices"},
+		{"dead-letters", "0 of about 0 moved"}, {"dead-letters/ACCOUNT/orders-dead", "card declined"},
+		{"hosts", "backend-3"}, {"activity", "TagQueue"},
+	} {
+		p.open(strings.Replace(page[0], "ACCOUNT", fakeAccount, 1), fmt.Sprintf("%s(%q)", hasText, page[1]))
+		p.hasOnlyButtonsThatRead()
+	}
+}
+
+// A cancelled redrive has not sent everything back, and a complete one leaves no message in the lists.
+func redriveIsCounted(p *tab) {
+	start := func(button string) {
+		p.click(button)
+		p.click("Start")
+		p.until("!document.querySelector('dialog')")
+	}
+	dead := p.fake.queues["orders-dead"]
+	all := dead.messages
+	complete := func() {
+		p.fake.mu.Lock()
+		defer p.fake.mu.Unlock()
+		dead.messages, dead.task["Status"], dead.task["ApproximateNumberOfMessagesMoved"] = nil, "COMPLETED", 25
+	}
+	for i := range all {
+		all[i].SourceARN = p.fake.arn("orders")
+	}
+	p.open("dead-letters/000000000000/orders-dead", hasText+"('card declined')")
+	start("Redrive all…")
+	p.click("Cancel")
+	p.until(hasText + "('Redrive cancelled after 12 messages') && !" + hasText + "('sent back')")
+	start("Redrive all…")
+	complete()
+	p.until(hasText + "('25 messages sent back to orders') && !document.querySelector('.cause')")
+
+	p.fake.mu.Lock()
+	dead.messages = all
+	p.fake.mu.Unlock()
+	p.open("queues/000000000000/orders-dead", hasText+"('card declined')")
+	start("Redrive…")
+	complete()
+	p.until(hasText + "('The queue is empty')")
 }
 
 // Drawing a long list again costs little, because only what differs is changed.

@@ -34,7 +34,9 @@ type deadLetterView struct {
 	queueView
 	Sources []string  `json:"sources"`
 	Task    *taskView `json:"task"`
+	Denied  []string  `json:"denied"` // see deniedOn
 
+	record  *catalog.Queue
 	counted *partitions.QueueStats // nil if its partitions do not know it yet
 }
 
@@ -46,6 +48,7 @@ type taskView struct {
 	ToMove  int64  `json:"toMove"`
 	Rate    int64  `json:"rate"`
 	Failure string `json:"failure"`
+	Started int64  `json:"started"` // which tells tasks apart, because only a running one has a handle
 }
 
 // deadLetters lists the dead-letter queues of an account.
@@ -58,6 +61,9 @@ func (c *Console) deadLetters(q *pageRequest) (any, error) {
 	rows = rows[:min(all, deadLettersShown)]
 	for i := range rows {
 		if rows[i].Task, err = c.latestTask(q, visitor, rows[i].counted); err != nil {
+			return nil, err
+		}
+		if rows[i].Denied, err = c.deniedOn(q, rows[i].record); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +110,7 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, bool, erro
 	for _, record := range records {
 		ids = append(ids, record.ID)
 		rows[record.ID] = &deadLetterView{queueView: queueView{Account: account, Name: record.Name, FIFO: record.FIFO},
-			Sources: sources[record.Name]}
+			Sources: sources[record.Name], record: record}
 	}
 	if len(ids) == 0 {
 		return []deadLetterView{}, partly, nil
@@ -219,6 +225,7 @@ func (c *Console) askForTask(q *pageRequest, v *frontend.Visitor, arn string) (*
 			ApproximateNumberOfMessagesToMove int64
 			MaxNumberOfMessagesPerSecond      int64
 			FailureReason                     string
+			StartedTimestamp                  int64
 		}
 	}
 	if err := c.call(q.r, v, "ListMessageMoveTasks", map[string]any{"SourceArn": arn, "MaxResults": 1},
@@ -230,5 +237,5 @@ func (c *Console) askForTask(q *pageRequest, v *frontend.Visitor, arn string) (*
 	}
 	t := &answer.Results[0]
 	return &taskView{t.TaskHandle, t.Status, t.ApproximateNumberOfMessagesMoved, t.ApproximateNumberOfMessagesToMove,
-		t.MaxNumberOfMessagesPerSecond, t.FailureReason}, nil
+		t.MaxNumberOfMessagesPerSecond, t.FailureReason, t.StartedTimestamp}, nil
 }

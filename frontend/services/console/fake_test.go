@@ -19,6 +19,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -580,7 +581,8 @@ func (f *fake) Visit(_ *http.Request, v *frontend.Visitor, name string, body []b
 	err := json.Unmarshal(body, &request)
 	of := strings.FieldsFunc(request.QueueUrl+request.SourceArn, func(r rune) bool { return r == '/' || r == ':' })
 	if f.permits != nil && len(of) > 0 && !f.permits(name, of[len(of)-1]) {
-		return http.StatusForbidden, []byte(`{"__type":"com.amazonaws.sqs#AccessDeniedException","message":"no"}`)
+		fault := apierror.New(apierror.AccessDenied, "not authorized to perform: sqs:"+name).Fault()
+		return http.StatusForbidden, protocol.JSON{}.AppendFault(nil, &fault, "")
 	}
 	var result any = struct{}{}
 	if err == nil {
@@ -703,7 +705,7 @@ func (f *fake) act(v *frontend.Visitor, action, newName, place string, change fu
 	switch action {
 	case "StartMessageMoveTask":
 		q.task = map[string]any{"TaskHandle": "handle", "Status": "RUNNING", "ApproximateNumberOfMessagesMoved": 12,
-			"ApproximateNumberOfMessagesToMove": 37}
+			"ApproximateNumberOfMessagesToMove": 37, "StartedTimestamp": f.now().UnixMilli()}
 	case "CancelMessageMoveTask":
 		q.task["Status"] = "CANCELLED"
 		return map[string]any{"ApproximateNumberOfMessagesMoved": 12}, nil

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -233,7 +234,7 @@ func (c *Console) keyOf(q *pageRequest, shown *resource) lookKey {
 		asked.Set(name, q.text(name))
 	}
 	return sha256.Sum256([]byte(strings.Join([]string{q.session.principal.KeyID(), q.session.operator, q.r.URL.Path,
-		c.scope(q), asked.Encode()}, "\n")))
+		strconv.FormatBool(q.session.readOnly), c.scope(q), asked.Encode()}, "\n")))
 }
 
 // share returns a recent answer to the same question, or asks.
@@ -297,9 +298,13 @@ func (c *Console) me(q *pageRequest) (any, error) {
 	if q.session.readOnly {
 		name += ", read-only"
 	}
+	denied, err := c.deniedInAccount(q)
+	if err != nil {
+		return nil, err
+	}
 	return map[string]any{
 		"exam": c.Exam != nil, "operator": q.session.isOperator(), "open": c.config.Open, "name": name, "account": v.Account,
-		"user":     user != "",
+		"user": user != "", "readOnly": q.session.readOnly, "denied": denied,
 		"accounts": accounts, "region": c.config.Region,
 		"playground": c.config.Playground != nil,
 	}, nil

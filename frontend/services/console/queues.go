@@ -148,6 +148,7 @@ type detailView struct {
 	Tags       map[string]string  `json:"tags"`
 	Sources    []string           `json:"sources"`
 	Task       *taskView          `json:"task"`
+	Denied     []string           `json:"denied"` // see deniedOn
 	// The fields below are there if the parameter whole is set.
 	Settings []settingView `json:"settings"`
 	Problems []problemView `json:"problems"`
@@ -219,6 +220,9 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 	}
 	found, err := c.Queues.AllQueues(q.r.Context(), slotsOf(record), partitions.Selection{Queues: []uint64{record.ID}})
 	if err != nil {
+		return nil, err
+	}
+	if view.Denied, err = c.deniedOn(q, record); err != nil {
 		return nil, err
 	}
 	// until the first message comes

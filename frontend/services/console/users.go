@@ -43,16 +43,21 @@ func (c *Console) permits(q *pageRequest, action string, record *catalog.Queue) 
 	if err == nil || errors.Is(err, metadata.ErrUnavailable) {
 		return err
 	}
-	return &refusal{http.StatusForbidden, "NotAllowed", "No policy allows you to perform this action: " + action + "."}
+	return &refusal{http.StatusForbidden, "NotAllowed",
+		"You need the permission sqs:" + action + " on the queue " + record.Name + "."}
 }
 
 // unlessRefused returns the error of a part of a page. Users may lack the right to it, and then see the rest.
 func unlessRefused(q *pageRequest, err error) error {
-	var refused *refusal
-	if q.session.principal.User() != "" && errors.As(err, &refused) && refused.Status == http.StatusForbidden {
+	if q.session.principal.User() != "" && isForbidden(err) {
 		return nil
 	}
 	return err
+}
+
+func isForbidden(err error) bool {
+	var refused *refusal
+	return errors.As(err, &refused) && refused.Status == http.StatusForbidden
 }
 
 // queuesOfUsers lists the queues that a user may see, and all to others.

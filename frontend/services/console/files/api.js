@@ -106,5 +106,6 @@ async function ask(url, options, unanswered) {
     answer = { message: text.trim() };
   }
   if (response.ok) return answer;
-  throw new Refusal({ message: answer.message || `The console server responded with status ${response.status}.`, code: answer.code || (answer.__type ?? '').split('#').pop() }, response.status);
+  const message = answer.message || answer.Message; // SQS spells it so if a permission is missing
+  throw new Refusal({ message: message || `The console server responded with status ${response.status}.`, code: answer.code || (answer.__type ?? '').split('#').pop() }, response.status);
 }

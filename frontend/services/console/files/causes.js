@@ -4,7 +4,8 @@ import { count, many, moment } from './words.js';
 import { load } from './api.js';
 import { originsOf, redrive } from './queuedialogs.js';
 import { openForm } from './dialog.js';
-import { total, running, progress, isQueue, targetField, wayBack, sendBack, remove } from './deadletters.js';
+import { total, running, stageOf, progress, isQueue, targetField, wayBack, sendBack, remove } from './deadletters.js';
+import { mayRedrive, mayRemove } from './permissions.js';
 
 // What was sent back last from each queue, so that its page can say what became of that.
 const returns = new Map();
@@ -13,7 +14,7 @@ const watched = 20, pause = 2000; // how many of these messages are followed, an
 export function deadLetterPage(view, account, name) {
   const address = new URLSearchParams({ account, name });
   const chosen = new Set();
-  let sample = null, wrong = '', by = null, turn = 0;
+  let sample = null, wrong = '', by = null, turn = 0, stage = null;
   const look = async () => {
     const mine = ++turn;
     try {
@@ -30,7 +31,6 @@ export function deadLetterPage(view, account, name) {
     }
     view.draw();
   };
-  look();
   const back = (sent) => {
     if (sent.ids.length) returns.set(`${address}`, { ...sent, ids: sent.ids.slice(-watched), fate: { deleted: 0, dead: 0 } });
     look();
@@ -53,7 +53,7 @@ export function deadLetterPage(view, account, name) {
   // all moves everything back. The messages keep their ids.
   const all = (queue) => redrive(view, queue, (to) => {
     const from = sample?.messages.find((m) => isQueue(m.source))?.source, ids = (sample?.messages ?? []).filter((m) => to || m.source === from).slice(0, watched).map((m) => m.id);
-    if (to || from) back({ to: to || from, others: !to && sample.messages.some((m) => m.source !== from), count: total(queue), ids, at: queue.now, since: queue.now });
+    if (to || from) back({ to: to || from, others: !to && sample.messages.some((m) => m.source !== from), ids, at: queue.now, since: queue.now, redrive: { before: queue.task?.started } });
   });
   return {
     title: `Dead letters in ${name}`,
@@ -62,22 +62,24 @@ export function deadLetterPage(view, account, name) {
     draw(queue) {
       const up = html`<p class="up"><a href="/console/dead-letters">Dead letters</a></p>`;
       if (!queue) return html`${up}<h1>${name}</h1>`;
+      if (stage !== stageOf(queue)) queueMicrotask(look);
+      stage = stageOf(queue);
       const messages = sample?.messages ?? [], groups = grouped(messages, by);
       return html`${up}<div class="head"><h1>${name}</h1><span class="buttons">
-          ${total(queue) && !running(queue) ? html`<button class="main" @click=${() => all(queue)}>Redrive all…</button>` : ''}
-          <button disabled=${!chosen.size} @click=${() => sendBack(queue, messages.filter((m) => chosen.has(m.id)), back)}>Send back selected${chosen.size ? ` (${chosen.size})` : ''}…</button>
-          <button disabled=${!chosen.size} @click=${() => remove(queue, messages.filter((m) => chosen.has(m.id)), look)}>Delete selected…</button>
+          ${total(queue) && !running(queue) && mayRedrive(queue) ? html`<button class="main" @click=${() => all(queue)}>Redrive all…</button>` : ''}
+          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => sendBack(queue, messages.filter((m) => chosen.has(m.id)), back)}>Send back selected${chosen.size ? ` (${chosen.size})` : ''}…</button>` : ''}
+          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => remove(queue, messages.filter((m) => chosen.has(m.id)), look)}>Delete selected…</button>` : ''}
           <button @click=${look}>Refresh</button></span></div>
         <p>${many(total(queue), 'message')}${queue.sources.length ? `, from ${queue.sources.join(', ')}` : ''}. <span class="soft">Viewing messages does not count as a receive.</span></p>
-        ${progress(queue)}<p class="wrong" role="alert">${wrong}</p>${outcome(account, returns.get(`${address}`))}
+        ${progress(queue)}<p class="wrong" role="alert">${wrong}</p>${outcome(queue, returns.get(`${address}`))}
         ${sample && messages.length > 1 ? common(queue, sample, (trait) => change(queue, trait, sample, back)) : ''}
         ${messages.length ? html`<section><h2>Messages</h2><p><label>Group by <select @change=${(event) => { by = event.target.value; view.draw(); }}>
             ${each(['', ...names(messages)], (f) => f, (f) => html`<option value=${f} .selected=${f === by}>${f ? called(f) : 'nothing'}</option>`)}</select></label>
             ${sample.more ? html` <span class="soft">Showing ${which(messages)} ${count(messages.length)}.</span>` : ''}</p>
           ${each(groups, ([value]) => value, ([value, members]) => html`<div class="cause">
-              <input type="checkbox" aria-label=${`Select all with ${value}`} .checked=${members.every((m) => chosen.has(m.id))} @change=${(event) => choose(members, event.target.checked)}>
+              <input type="checkbox" hidden=${!mayRemove(queue)} aria-label=${`Select all with ${value}`} .checked=${members.every((m) => chosen.has(m.id))} @change=${(event) => choose(members, event.target.checked)}>
             <details open=${groups.length < 4}><summary><b>${value}</b> <span class="soft">${many(members.length, 'message')}</span></summary>
-            <ul class="list">${each(members.slice(0, 50), (m) => m.id, (m) => html`<li><input type="checkbox" aria-label="Select this message" disabled=${m.locked} .checked=${chosen.has(m.id)} @change=${(event) => choose([m], event.target.checked)}>
+            <ul class="list">${each(members.slice(0, 50), (m) => m.id, (m) => html`<li><input type="checkbox" hidden=${!mayRemove(queue)} aria-label="Select this message" disabled=${m.locked} .checked=${chosen.has(m.id)} @change=${(event) => choose([m], event.target.checked)}>
               <a class="body" href=${`/console/queues/${account}/${name}/${m.partition}-${m.seq}`}>${m.locked ? '(cannot be decrypted)' : m.body.slice(0, 300) || '(empty)'}</a><span>${m.receives ? `received ${count(m.receives)}×` : ''}</span></li>`)}</ul>
             ${members.length > 50 ? html`<p class="soft">and ${count(members.length - 50)} more</p>` : ''}</details></div>`)}</section>` : ''}`;
     },
@@ -124,12 +126,18 @@ function common(queue, { common: { dead, waiting, apart, traits }, more, message
   if (!apart) intro += traits.length ? ' They have this in common:' : ' They have no values in common.';
   return html`<section><h2>What they have in common</h2><p>${intro}</p>
     <ul class="list traits">${each(traits, told, (t) => html`<li><b>${told(t)}</b><span>${t.dead === dead ? `all ${of}` : `${count(t.dead)} of ${of}`}${waiting ? `; ${t.waiting ? count(t.waiting) : 'none'} of the waiting messages` : ''}</span>
-      ${t.name === 'form of the body' || running(queue) || (t.missing && /^(?!attribute:).*\./.test(t.name)) ? '' : html`<button @click=${() => replace(t)}>Change value…</button>`}</li>`)}</ul></section>`;
+      ${t.name === 'form of the body' || running(queue) || !mayRemove(queue) || (t.missing && /^(?!attribute:).*\./.test(t.name)) ? '' : html`<button @click=${() => replace(t)}>Change value…</button>`}</li>`)}</ul></section>`;
 }
 
 // outcome says what became of the messages that were sent back last.
-function outcome(account, sent) {
+function outcome({ account, task }, sent) {
   if (!sent) return '';
+  if (sent.redrive) { // Only the task knows how many it has moved. Until it is complete, the tracked messages may not be among them.
+    if (!task || task.started === sent.redrive.before || (task.status !== 'COMPLETED' && !sent.fate.dead)) return '';
+    sent.redrive.started ??= task.started;
+    if (task.started !== sent.redrive.started) return ''; // somebody has started another one
+    sent.count = task.moved;
+  }
   const { deleted, dead, deadAt } = sent.fate, all = sent.ids.length, one = sent.count === 1;
   const which = sent.count > all ? `the ${all} that this page tracks` : count(all);
   const so = dead ? html`<b class="wrong">${one ? `It was dead-lettered again at ${moment(deadAt)}.` : `${count(dead)} of ${which} were dead-lettered again, the first at ${moment(deadAt)}.`}</b>`

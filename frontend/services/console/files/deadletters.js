@@ -6,6 +6,7 @@ import { redrive, cancelRedrive, copyOf, field, isLog, originsOf } from './queue
 import { edited } from './edited.js';
 import { openForm } from './dialog.js';
 import { ofAccount } from './activity.js';
+import { may, mayRedrive } from './permissions.js';
 
 export const total = (queue) => queue.visible + queue.inFlight + queue.delayed;
 
@@ -19,7 +20,7 @@ export function deadLettersPage(view) {
         ${!data || (data.partly && !data.rows.length) ? '' : !data.rows.length ? html`<p>No queue has a dead-letter queue. A dead-letter queue collects messages that are received repeatedly but never deleted, so that they are not redelivered forever.
           You can configure one in a queue's settings.</p>` : html`<ul class="cards">${each(data.rows, (q) => `${q.account}/${q.name}`, (q) => html`<li>
           <div class="head"><h2><a href=${`/console/dead-letters/${q.account}/${q.name}`}>${q.name}</a></h2>
-            <span class="buttons">${total(q) && !running(q) ? html`<button @click=${() => redrive(view, q)}>Redrive…</button>` : ''}</span></div>
+            <span class="buttons">${total(q) && !running(q) && mayRedrive(q) ? html`<button @click=${() => redrive(view, q)}>Redrive…</button>` : ''}</span></div>
           <p>${total(q) ? html`<b>${many(total(q), 'message')}</b>, the oldest ${lasting(data.now - q.oldest)} old` : 'Empty'}<span class="soft">; from ${q.sources.join(', ')}</span></p>
           ${progress(q)}</li>`)}</ul>${data.all > data.rows.length ? html`<p class="soft">Showing the ${count(data.rows.length)} of ${count(data.all)} queues with the most messages.</p>` : ''}`}`;
     },
@@ -28,6 +29,9 @@ export function deadLettersPage(view) {
 
 export const running = (queue) => queue.task?.status === 'RUNNING';
 
+// stageOf changes when a redrive begins, ends or has emptied the queue. A list of the queue's messages is then out of date.
+export const stageOf = (queue) => (queue.task ? `${queue.task.started} ${queue.task.status} ${total(queue) === 0}` : '');
+
 // progress shows the latest way back of a queue's messages.
 export function progress(queue) {
   const t = queue.task;
@@ -35,7 +39,7 @@ export function progress(queue) {
   const all = Math.max(t.toMove, t.moved);
   if (t.status === 'RUNNING') {
     return html`<p class="task"><progress max=${all || 1} .value=${t.moved} aria-label="Redrive progress"></progress> ${count(t.moved)} of about ${count(all)} moved${t.rate ? `, ${rate(t.rate)}/s` : ''}
-      <button @click=${() => cancelRedrive(queue)}>Cancel</button></p>`;
+      ${may(queue, 'CancelMessageMoveTask') ? html`<button @click=${() => cancelRedrive(queue)}>Cancel</button>` : ''}</p>`;
   }
   return html`<p class="soft">${{ COMPLETED: 'The last redrive moved', CANCELLED: 'Redrive cancelled after', FAILED: 'Redrive failed after' }[t.status] ?? t.status} ${many(t.moved, 'message')}${t.failure ? `: ${t.failure}` : ''}.</p>`;
 }

@@ -15,6 +15,7 @@ import { activityPage } from './activity.js';
 import { examPage } from './exam.js';
 import { say } from './dialog.js';
 import { moment } from './words.js';
+import { setUser } from './permissions.js';
 
 // A page is a function of the parts of its address. It returns
 //   title          of the window
@@ -132,6 +133,7 @@ async function enter() {
   const refused = await enterByLink().then(() => null, (error) => error);
   try {
     me = await load('me');
+    setUser(me);
     if (me.user && /^\/console\/?$/.test(location.pathname)) history.replaceState(null, '', '/console/queues');
     show();
     if (refused) say(refused.message); // who was logged in before still is

@@ -6,6 +6,7 @@ import { copyOf, sendMessage } from './queuedialogs.js';
 import { pairsOf } from './pairs.js';
 import { openForm, say } from './dialog.js';
 import { onDisks, sendBack } from './deadletters.js';
+import { may, mayRemove } from './permissions.js';
 
 const forms = ['JSON', 'Text', 'Hex'];
 const told = /^Approximate|^SentTimestamp/; // attributes that the first sentence tells in words
@@ -48,19 +49,25 @@ export function messagePage(view, account, name, partition, seq) {
       const ready = whole && queue && !whole.gone;
       if (ready && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
       const title = message.schedule ? `Schedule ${message.schedule.split(';')[0]}` : 'Message';
-      return html`${up}<div class="head"><h1>${title}</h1><span class="buttons">
-          ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Edit and send back…</button>`
-            : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Edit and resend…</button>`}
-          <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
-          ${canDeadLetter(queue) && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead-letter queue…</button>` : ''}
-          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>${
-            message.schedule ? 'Delete the schedule…' : 'Delete…'}</button></span></div>
+      return html`${up}<div class="head"><h1>${title}</h1>${ready ? buttons(queue, message, whole, gone) : ''}</div>
+        <p>ID <code>${message.id}</code></p>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Body format">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
         <div class="columns">${life(account, name, elsewhere?.length >= message.life.length ? elsewhere : message.life)}${ready ? attributes(whole) : ''}</div>`;
     },
   };
+}
+
+// buttons offers what the user can do with a message. whole has its content.
+function buttons(queue, message, whole, gone) {
+  const removable = mayRemove(queue) && !gone && message.handle;
+  return html`<span class="buttons">
+    ${queue.sources.length && removable ? html`<button disabled=${message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Edit and send back…</button>`
+      : may(queue, 'SendMessage') ? html`<button disabled=${message.locked} @click=${() => sendMessage(queue, whole)}>Edit and resend…</button>` : ''}
+    <button disabled=${message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
+    ${removable && canDeadLetter(queue) && message.receives ? html`<button @click=${() => deadLetter(queue, message)}>Move to dead-letter queue…</button>` : ''}
+    ${removable ? html`<button @click=${() => remove(queue, message)}>${message.schedule ? 'Delete the schedule…' : 'Delete…'}</button>` : ''}</span>`;
 }
 
 function attributes({ attributes: own, system }) {
@@ -160,7 +167,7 @@ async function copy(text) {
   }
 }
 
-const canDeadLetter = (queue) => queue?.attributes.RedrivePolicy
+const canDeadLetter = (queue) => queue.attributes.RedrivePolicy
   && queue.attributes.ChasquiReplication !== 'leaderless';
 
 function deadLetter(queue, message) {

@@ -3,6 +3,7 @@ import { html, each } from './page/template.js';
 import { count, due, lasting, many, moment } from './words.js';
 import { load } from './api.js';
 import { isLog } from './queuedialogs.js';
+import { stageOf } from './deadletters.js';
 
 const states = {
   visible: 'waiting', inFlight: 'in flight', delayed: 'delayed', moving: 'moving', schedule: 'schedule',
@@ -21,7 +22,7 @@ function stateOf({ state, schedule, visibleAt }, now) {
 
 export function messageList(view, account, name) {
   const address = new URLSearchParams({ account, name });
-  let found = null, wrong = '', asking = false, turn = 0, wanted = '', since = '', state = '';
+  let found = null, wrong = '', asking = false, turn = 0, wanted = '', since = '', state = '', stage = null;
   // ask runs one job at a time: a newer one ends those before.
   const ask = async (job) => {
     const mine = ++turn;
@@ -74,16 +75,19 @@ export function messageList(view, account, name) {
     else if (wanted || since || state) search();
     else look();
   };
+  const refresh = () => (found?.searched ? search() : look());
   return {
-    look: () => (found?.searched ? search() : look()),
+    look: refresh,
     draw(queue) {
-      if (!found && !wrong && !asking) queueMicrotask(look);
+      if (queue.denied.includes('ReceiveMessage')) return html`<section><h2>Messages</h2><p class="soft">To see them, you need the permission sqs:ReceiveMessage.</p></section>`;
+      if (stage !== stageOf(queue)) queueMicrotask(refresh);
+      stage = stageOf(queue);
       const all = queue.visible + queue.inFlight + queue.delayed;
       return html`<section><div class="head"><h2>Messages</h2><form @submit=${submit}><input type="search" name="text" .value=${wanted} aria-label="Search the messages" placeholder="Text, field=value or ID" spellcheck="false" autocomplete="off">
           <select name="state" aria-label="State" @change=${(event) => event.target.form.requestSubmit()}>
             ${[['', 'any state'], ...Object.entries(states)].map(option)}</select>
           <label>sent since <input type="datetime-local" name="since" .value=${since}></label>
-          <button>Search</button></form><button disabled=${asking} @click=${() => (found?.searched ? search() : look())}>Refresh</button>
+          <button>Search</button></form><button disabled=${asking} @click=${refresh}>Refresh</button>
           <a class="button" download href=${`/console/api/file?${address}&${new URLSearchParams(terms())}`} title="One JSON object per line. Messages that cannot be decrypted are skipped. chasqui msg send --exported sends them again.">Download</a></div>
         <p class="wrong" role="alert">${wrong}</p>${found?.searched ? progress(all) : html`<p class="soft">Viewing messages does not count as a receive.</p>`}
         ${found?.messages.length ? html`<table class="messages"><thead><tr><th>Message</th><th class="state">State</th><th class="age">Sent</th><th class="receives">Received</th>${queue.fifo ? html`<th class="group">Group</th>` : ''}</tr></thead>

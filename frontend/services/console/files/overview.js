@@ -4,6 +4,7 @@ import { count, rate, lasting, moment, many } from './words.js';
 import { past, span } from './chart.js';
 import { picture } from './hosts.js';
 import { createQueue } from './queuedialogs.js';
+import { mayCreateQueues } from './permissions.js';
 
 export function overviewPage(view) {
   return {
@@ -115,8 +116,8 @@ function list(title, queues, none, about, page = 'queues') {
 
 function welcome(data, view) {
   return html`<h1 class="verdict well"><i></i>All is well, and there are no queues yet</h1>
-    <p>Create the first one here, from a terminal, or with any AWS SDK.</p>
-    <p><button class="main" @click=${() => createQueue(view)}>Create a queue</button></p>
+    <p>Create the first one ${mayCreateQueues() ? 'here, from a terminal,' : 'from a terminal'} or with any AWS SDK.</p>
+    ${mayCreateQueues() ? html`<p><button class="main" @click=${() => createQueue(view)}>Create a queue</button></p>` : ''}
     <pre>${`chasqui queue create hello
 chasqui msg send hello "hello, world"
 chasqui msg receive hello --delete`}</pre>

@@ -7,6 +7,7 @@ import { tile, messageLink, pace, problemList, readByGroups } from './overview.j
 import { flowPicture } from './flow.js';
 import { allSettings, policySection } from './settings.js';
 import { isLog, sendMessage, isPaused, pauseQueue, purgeQueue, deleteQueue, editQueue, editTags, redrive } from './queuedialogs.js';
+import { may, mayRedrive } from './permissions.js';
 
 export function queuePage(view, account, name) {
   const address = new URLSearchParams({ account, name });
@@ -18,9 +19,11 @@ export function queuePage(view, account, name) {
       if (!queue) return html`<h1>${name}</h1>`;
       const { history } = queue;
       return html`<div class="head"><h1>${name}</h1>
-          <span class="buttons">${queue.attributes.ChasquiLog ? '' : html`<button class="main" @click=${() => sendMessage(queue).then(inside.look)}>Send a message</button>`}
-          ${getsDeadLetters(queue) ? html`<button @click=${() => redrive(view, queue)}>Redrive…</button>` : ''}
-          <button @click=${() => pauseQueue(queue)}>${isPaused(queue) ? 'Resume…' : 'Pause…'}</button><button @click=${() => purgeQueue(queue).then(inside.look)}>Purge…</button><button @click=${() => deleteQueue(view, queue)}>Delete…</button></span></div>
+          <span class="buttons">${queue.attributes.ChasquiLog || !may(queue, 'SendMessage') ? '' : html`<button class="main" @click=${() => sendMessage(queue).then(inside.look)}>Send a message</button>`}
+          ${getsDeadLetters(queue) && mayRedrive(queue) ? html`<button @click=${() => redrive(view, queue)}>Redrive…</button>` : ''}
+          ${may(queue, 'SetQueueAttributes') ? html`<button @click=${() => pauseQueue(queue)}>${isPaused(queue) ? 'Resume…' : 'Pause…'}</button>` : ''}
+          ${may(queue, 'PurgeQueue') ? html`<button @click=${() => purgeQueue(queue).then(inside.look)}>Purge…</button>` : ''}
+          ${may(queue, 'DeleteQueue') ? html`<button @click=${() => deleteQueue(view, queue)}>Delete…</button>` : ''}</span></div>
         ${isPaused(queue) ? html`<p class="trouble"><b>Paused.</b> Consumers get no messages.</p>` : queue.concern ? html`<p class="trouble">${
           sentence(queue.concern)}${view.me.user ? '' : messageLink(queue.concern)}</p>` : ''}
         ${problemList(queue)}
@@ -39,9 +42,9 @@ export function queuePage(view, account, name) {
         ${inside.draw(queue)}
         <div class="columns">
           <section><h2>Settings</h2><ul class="plain">${each(sentences(queue), (s) => s, (s) => html`<li>${s}</li>`)}</ul>
-            <p><button @click=${() => editQueue(view, queue)}>Change</button></p></section>
+            ${may(queue, 'SetQueueAttributes') ? html`<p><button @click=${() => editQueue(view, queue)}>Change</button></p>` : ''}</section>
           <section><h2>Tags</h2>${Object.keys(queue.tags).length ? html`<dl class="pairs">${each(Object.entries(queue.tags), ([key]) => key, ([key, value]) => html`<div><dt>${key}</dt><dd>${value}</dd></div>`)}</dl>` : html`<p class="soft">None.</p>`}
-            <p><button @click=${() => editTags(queue)}>Change</button></p>
+            ${may(queue, 'TagQueue') || may(queue, 'UntagQueue') ? html`<p><button @click=${() => editTags(queue)}>Change</button></p>` : ''}
             <h2>Identifiers</h2><dl class="pairs"><div><dt>URL</dt><dd><code>${queue.url}</code></dd></div><div><dt>ARN</dt><dd><code>${queue.attributes.QueueArn}</code></dd></div></dl></section>
         </div>
         ${allSettings(queue)}${policySection(queue)}`;

@@ -6,6 +6,7 @@ import { act } from './api.js';
 import { readByGroups } from './overview.js';
 import { createQueue } from './queuedialogs.js';
 import { say } from './dialog.js';
+import { mayChange, mayCreateQueues } from './permissions.js';
 
 const columns = [['name', 'Queue'], ['visible', 'Waiting'], ['inFlight', 'In flight'], ['delayed', 'Delayed'],
   ['bytes', 'Stored'], ['oldest', 'Oldest'], ['sent', 'In'], ['received', 'Out']];
@@ -43,7 +44,7 @@ export function queuesPage(view) {
           <label><input type="checkbox" .checked=${Boolean(used)} @change=${(event) => { used = event.target.checked ? '1' : ''; remember(); }}> Not empty</label>
           <label><input type="checkbox" .checked=${Boolean(attention)}
             @change=${(event) => { attention = event.target.checked ? '1' : ''; remember(); }}> Needs attention</label>
-          <button class="main" @click=${() => createQueue(view)}>Create a queue</button></div>
+          ${mayCreateQueues() ? html`<button class="main" @click=${() => createQueue(view)}>Create a queue</button>` : ''}</div>
         ${data ? table(data) : ''}`;
     },
   };
@@ -68,6 +69,6 @@ export function queuesPage(view) {
       ${data.more ? html`<p class="soft">Showing the first ${count(data.rows.length)}. ${data.rows.length < data.most ? html`<button @click=${() => { most = Math.min(data.most, 4 * most); view.look(); }}>Show more</button> or filter` : 'Filter'} by name or tag.</p>` : ''}
       ${data.partly ? html`<p class="soft">There are too many queues to search them all.</p>` : ''}
       ${data.deleted.length ? html`<section><h2>Recently deleted</h2><ul class="list">${each(data.deleted, (q) => q.id, (q) => html`<li><b>${q.name}</b>
-        <span>deleted ${moment(q.deleted)}, ${lasting(q.until - data.now)} left to restore</span><button @click=${() => restore(q).catch((error) => say(error.message))}>Restore</button></li>`)}</ul></section>` : ''}`;
+        <span>deleted ${moment(q.deleted)}, ${lasting(q.until - data.now)} left to restore</span>${mayChange() ? html`<button @click=${() => restore(q).catch((error) => say(error.message))}>Restore</button>` : ''}</li>`)}</ul></section>` : ''}`;
   }
 }

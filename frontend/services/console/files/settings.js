@@ -4,6 +4,7 @@ import { act, ifUnchanged, onConflict } from './api.js';
 import { openForm } from './dialog.js';
 import { indented } from './message.js';
 import { many, setting, size } from './words.js';
+import { may } from './permissions.js';
 
 const units = { seconds: setting, bytes: size };
 
@@ -22,7 +23,7 @@ export function policySection(queue) {
   const text = indented(queue.attributes.Policy ?? '');
   return html`<section><h2>Policy</h2>${text ? html`<pre class="content" tabindex="0">${text}</pre>`
     : html`<p class="soft">None. A policy lets topics and other accounts use the queue.</p>`}
-    <p><button @click=${() => editPolicy(queue, text)}>Edit the policy…</button></p></section>`;
+    ${may(queue, 'SetQueueAttributes') ? html`<p><button @click=${() => editPolicy(queue, text)}>Edit the policy…</button></p>` : ''}</section>`;
 }
 
 function editPolicy(queue, before) {

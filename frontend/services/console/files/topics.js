@@ -5,6 +5,7 @@ import { flowPicture } from './flow.js';
 import { problemList } from './overview.js';
 import { ofAccount } from './activity.js';
 import { addDeadLetters, createTopic, deleteTopic, publish, subscribe, unsubscribe } from './topicdialogs.js';
+import { mayChange } from './permissions.js';
 
 export function topicsPage(view) {
   let filter = '', later = 0;
@@ -20,7 +21,7 @@ export function topicsPage(view) {
     draw(data) {
       return html`<div class="head"><h1>Topics</h1>
           <input type="search" aria-label="Filter by name prefix" placeholder="Name prefix  ( / )" .value=${filter} @input=${type} spellcheck="false" autocomplete="off">
-          <button class="main" @click=${() => createTopic(view)}>Create a topic</button></div>${ofAccount(view)}
+          ${mayChange() ? html`<button class="main" @click=${() => createTopic(view)}>Create a topic</button>` : ''}</div>${ofAccount(view)}
         ${!data ? '' : data.rows.length ? html`<table class="queues"><thead><tr><th class="name">Topic</th><th class="wide">Subscriptions</th><th>Published</th><th>Not delivered yet</th></tr></thead>
           <tbody>${each(data.rows, (t) => t.name, (t) => html`<tr><td class="name"><a href=${`/console/topics/${t.account}/${t.name}`}>${t.name}</a>${
             t.problem ? html` <span class="badge" data-label="failing">failing</span>
@@ -43,8 +44,8 @@ export function topicPage(view, account, name) {
       if (!topic) return html`<h1>${name}</h1>`;
       const fifo = topic.attributes.FifoTopic === 'true';
       const settings = [['ARN', topic.arn], ...Object.entries(topic.attributes).filter(([key, value]) => value && !usual.includes(key))];
-      return html`<div class="head"><h1>${name}</h1><span class="buttons"><button class="main" @click=${() => publish(topic, fifo)}>Publish a message</button>
-          <button @click=${() => subscribe(topic)}>Subscribe…</button><button @click=${() => deleteTopic(view, topic)}>Delete…</button></span></div>
+      return html`<div class="head"><h1>${name}</h1>${mayChange() ? html`<span class="buttons"><button class="main" @click=${() => publish(topic, fifo)}>Publish a message</button>
+          <button @click=${() => subscribe(topic)}>Subscribe…</button><button @click=${() => deleteTopic(view, topic)}>Delete…</button></span>` : ''}</div>
         <p class="soft">${fifo ? 'FIFO topic. All its queues get the messages of a group in the same order.' : 'Standard topic.'}</p>
         ${problemList(topic)}${flowPicture(topic.flow, 'topic', name)}
         ${topic.subscriptions.length ? subscribers(topic) : html`<p>This topic has no subscribers yet.</p>`}
@@ -56,10 +57,10 @@ export function topicPage(view, account, name) {
 function subscribers(topic) {
   return html`<ul class="cards">${each(topic.subscriptions, (s) => s.arn, (s) => html`<li>
     <div class="head"><h2>${s.protocol === 'sqs' ? html`<a href=${`/console/queues/${s.endpoint.split(':').slice(-2).join('/')}`}>${nameOf(s.endpoint)}</a>` : s.endpoint}</h2>
-      <button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>Unsubscribe…</button></div>
+      ${mayChange() ? html`<button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>Unsubscribe…</button>` : ''}</div>
     ${s.protocol === 'sqs' ? '' : html`<p class="soft">Subscription ${nameOf(s.arn).slice(0, 8)}</p>`}
     ${counts(s)}
-    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} <button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button></p>`}
+    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} ${mayChange() ? html`<button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button>` : ''}</p>`}
     <p>${s.pending ? 'Pending confirmation. Once confirmed, it gets ' : 'Gets '}${s.filter ? html`messages whose ${s.ofBody ? 'body matches' : 'attributes match'} <code>${s.filter}</code>` : 'all messages'}${s.raw ? ', raw' : ''}.
       ${s.waiting ? html`<b>${many(s.waiting, 'message')}</b> waiting for delivery, the oldest for ${lasting(topic.now - s.oldest)}.` : ''}
       <span class="soft">${s.deadLetter && `Messages that it rejects go to ${nameOf(s.deadLetter)}.`}</span></p></li>`)}</ul>
