@@ -217,6 +217,18 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		for _, move := range result.MovesStarted {
 			add(DeadLettered, unknown, move.Seq, uint32(move.Number))
 		}
+	case queue.KindTake:
+		kinds := map[queue.TakeAction]Kind{queue.TakeDeadLetter: DeadLettered, queue.TakeMove: Moved}
+		moves := result.MovesStarted // a retry has none
+		for i, code := range result.Codes[:min(len(result.Codes), len(c.Take.Messages))] {
+			switch m := &c.Take.Messages[i]; {
+			case code == queue.OK && c.Take.Action == queue.TakeDelete:
+				add(Deleted, m.MessageID, m.Seq, queue.AnyReceipt)
+			case code == queue.OK && len(moves) > 0:
+				add(kinds[c.Take.Action], m.MessageID, m.Seq, uint32(moves[0].Number))
+				moves = moves[1:]
+			}
+		}
 	case queue.KindTransfer:
 		for i := range c.Transfer.Messages {
 			// The number of the move tells a message that comes back from a transfer that is repeated.

@@ -128,6 +128,8 @@ func (p *partition) updateCounters(c *Command, result *Result, messagesBefore in
 		n.DeleteRequests = 1
 	case KindRemove: // an operator's delete; no request is billed
 		n.Deleted = uint64(messagesBefore - p.messages.Len())
+	case KindTake: // likewise
+		n.Deleted = c.Take.deleted(result)
 	case KindVisibility:
 		n.VisibilityRequests = 1
 	default:

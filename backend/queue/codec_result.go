@@ -295,7 +295,7 @@ func decodeSent(r *msgpack.Reader) []Sent {
 }
 
 func decodeCodes(r *msgpack.Reader) []Code {
-	n := r.ArrayLen(BatchMax)
+	n := r.ArrayLen(max(BatchMax, TakeMax))
 	if n == 0 {
 		return nil
 	}

@@ -99,6 +99,7 @@
 //	codec_result.go       results
 //	snapshot.go           taking and writing a snapshot
 //	snapshot_restore.go   reading a snapshot
+//	snapshot_segments.go  reading its segments
 //	snapshot_message.go   the record of one message
 //	snapshot_chunk.go     framing and checksums
 //	snapshot_digest.go    a hash with which replicas compare their states
@@ -118,6 +119,7 @@
 //
 //	spill.go              spilling a backlog into segments, and reloading it
 //	spill_segment.go      one segment
+//	spill_removed.go      the messages that a segment has, and those that were taken out
 //	spill_list.go         lists of segments
 //	spill_delayed.go      segments of delayed messages
 //	spill_tenants.go      segments of one message group
@@ -166,8 +168,12 @@
 //
 // Operators and monitoring:
 //
-//	inspect_peek.go       listing messages without receiving them
-//	inspect_remove.go     removing a poison message
+//	inspect_peek.go       a stored message as operators see it
+//	inspect_query.go      the queries and pages of a scan
+//	inspect_scan.go       listing messages without receiving them
+//	inspect_scan_log.go   listing the unread messages of a message log
+//	inspect_take.go       deleting or moving chosen messages
+//	inspect_remove.go     the same in the last release
 //	stats_list.go         listing partitions with their counts
 //	stats_codec.go        the format of such lists
 //	stats_groups.go       blocked and busy message groups

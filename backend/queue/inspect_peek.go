@@ -185,7 +185,7 @@ func (p *partition) peekSegment(seg *segment, fromDisk *Segment) (stored []messa
 	if exported.Records == nil {
 		return nil, &exported
 	}
-	stored, err := p.decodeSegment(exported.Records)
+	stored, err := p.decodeSegment(exported.Records, seg.removed)
 	if err != nil {
 		return nil, nil
 	}

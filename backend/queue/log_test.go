@@ -3,6 +3,7 @@ package queue
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -136,30 +137,34 @@ func (l *logTest) step() {
 	}
 }
 
-// peek looks at all messages that a reader has not received, also those that only the disk has.
+// peek scans all messages that a reader has not received, also those that only the disk has. Between the pages, the
+// reader loads messages from the log.
 func (l *logTest) peek(id uint64) {
-	if l.state.partitions[PartitionID{Queue: id}].spilledMain != nil {
-		return // those that were spilled are not shown
+	partition := PartitionID{Queue: id}
+	scanner := func() *Scanner {
+		if next, ok := l.state.NextReload(partition); ok && rapid.Bool().Draw(l.T, "load") {
+			l.reload(id, &next)
+		}
+		return l.state.Scanner(partition, l.nowMs)
 	}
-	for after, next := uint64(0), l.next[id]; ; {
-		found, missing := l.state.PeekStored(PartitionID{Queue: id}, after, 7, l.nowMs, nil)
-		for missing != nil {
-			require.Empty(l, found)
-			if missing.Records == nil {
-				missing.Records = l.disk[missing.ID]
-			}
-			found, missing = l.state.PeekStored(PartitionID{Queue: id}, after, 7, l.nowMs, missing)
-		}
-		if len(found) == 0 {
-			require.Equal(l, l.sent, next, "reader %d", id)
-			return
-		}
-		for i := range found {
-			readEvicted(l, l.state, l.disk, &found[i])
-			require.Equal(l, fmt.Sprint(next), string(bytes.Fields(found[i].Body)[0]), "reader %d", id)
-			after, next = found[i].Seq, next+1
-		}
+	query := ScanQuery{Limit: rapid.IntRange(7, 700).Draw(l.T, "limit"), Newest: rapid.Bool().Draw(l.T, "newest")}
+	found := scanAll(l, query, scanner, func(segment *Segment) ([]byte, error) { return l.disk[segment.ID], nil })
+	if query.Newest {
+		slices.Reverse(found)
 	}
+	require.Len(l, found, l.sent-l.next[id], "reader %d", id)
+	for i := range found {
+		readEvicted(l, l.state, l.disk, &found[i])
+		require.Equal(l, fmt.Sprint(l.next[id]+i), string(bytes.Fields(found[i].Body)[0]), "reader %d", id)
+	}
+}
+
+func (l *logTest) reload(id uint64, next *PendingReload) {
+	records := next.Segment.Records
+	if records == nil && next.Segment.ID.Number != 0 {
+		records = l.disk[next.Segment.ID]
+	}
+	l.apply(id, next.Command(records))
 }
 
 // receive receives and deletes some messages, after the leader has opened what is on the disk.
@@ -169,22 +174,19 @@ func (l *logTest) receive(id uint64) {
 	for l.state.NeedsReload(partition, 2, true) {
 		next, ok := l.state.NextReload(partition)
 		require.True(l, ok)
-		records := next.Segment.Records
-		if records == nil && next.Segment.ID.Number != 0 {
-			records = l.disk[next.Segment.ID]
-		}
-		command := next.Command(records)
-		l.apply(id, command)
+		l.reload(id, &next)
 	}
 	require.Equal(l, l.next[id] < l.sent, l.state.Receivable(partition, l.nowMs))
-	peeked := l.state.Peek(partition, 0, 1, l.nowMs)
+	peeked, err := l.state.Scanner(partition, l.nowMs).Page(&ScanQuery{Limit: 1},
+		func(segment *Segment) ([]byte, error) { return l.disk[segment.ID], nil })
+	require.NoError(l, err)
 	got := l.apply(id, Command{Kind: KindReceive, Receive: &Receive{Max: 10, VisibilityMs: 30_000}}).Messages
 	require.Len(l, got, min(10, l.sent-l.next[id]))
 	for i := range got {
 		readEvicted(l, l.state, l.disk, &got[i])
 		require.Equal(l, fmt.Sprint(l.next[id]), string(bytes.Fields(got[i].Body)[0]), "reader %d", id)
 		if i == 0 {
-			require.Equal(l, got[0].LogSeq, peeked[0].LogSeq)
+			require.Equal(l, got[0].LogSeq, peeked.Messages[0].LogSeq)
 		}
 		require.NotZero(l, got[i].LogSeq)
 		l.next[id]++

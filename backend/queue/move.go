@@ -60,11 +60,13 @@ type move struct {
 	number, seq uint64
 	target      Target
 	// sourceARN is set for a move to the dead-letter queue, and names the queue that the message leaves. It is empty if a
-	// move task moves the message, which then arrives like a new one.
+	// move task or a take moves the message, which then arrives like a new one.
 	sourceARN string
+	// taken is set if a take moves the message (inspect_take.go).
+	taken *takenMove
 }
 
-// isDeadLetter reports whether the message moves to the dead-letter queue. Otherwise a move task has started the move.
+// isDeadLetter reports whether the message moves to the dead-letter queue. Otherwise it arrives like a new one.
 func (mv *move) isDeadLetter() bool { return mv.sourceARN != "" }
 
 // MoveBlocksBit is a bit that is set in the move numbers of a partition once it has moved many messages. It controls
@@ -118,7 +120,8 @@ func (p *partition) takeOrDeadLetter(r *Receive, take func() []message) (selecte
 
 // deadLetter begins the move of a visible message to the dead-letter queue.
 func (p *partition) deadLetter(m message) StartedMove {
-	p.startMove(m, p.lastMove+1, p.settings.Redrive.Target, p.settings.Redrive.SourceARN)
+	redrive := &p.settings.Redrive
+	p.startMove(m, move{number: p.lastMove + 1, target: redrive.Target, sourceARN: redrive.SourceARN})
 	return StartedMove{Number: p.lastMove, Seq: m.seq}
 }
 
@@ -144,19 +147,20 @@ func (p *partition) receivesExhausted(m *message) bool {
 	return maxReceives > 0 && m.receives >= maxReceives
 }
 
-// startMove marks the visible message m for the move with the given number, which must be above all earlier ones. It
-// takes m out of the indexes, so that receives no longer find it. sourceARN is set only for a move to the dead-letter
-// queue.
-func (p *partition) startMove(m message, number uint64, target Target, sourceARN string) {
+// startMove marks the visible message m for the move mv, whose number must be above all earlier ones. It takes m out of
+// the indexes, so that receives no longer find it.
+func (p *partition) startMove(m message, mv move) {
+	number := mv.number
 	if m.hidden(p.clockMs) || m.isMoving() || number <= p.lastMove {
 		panic(fmt.Sprintf("partition %v: message %d, visible since %d, move %d, marked for %d at %d (last move %d)",
 			p.id, m.seq, m.visibleAtMs, m.moveNumber, number, p.clockMs, p.lastMove))
 	}
 	p.lastMove = number
-	if sourceARN != "" {
+	if mv.isDeadLetter() {
 		p.deadLetterMoves++
 	}
-	p.moves.ReplaceOrInsert(move{number: number, seq: m.seq, target: target, sourceARN: sourceARN})
+	mv.seq = m.seq
+	p.moves.ReplaceOrInsert(mv)
 
 	changed := m
 	changed.moveNumber = number
@@ -202,12 +206,18 @@ func (s *State) executeFinishMoves(p *partition, c *Command) *Result {
 
 // finishMoves removes the messages of the completed moves, or makes them visible again, and updates the counts.
 func (p *partition) finishMoves(c *FinishMoves) {
+	segments := segmentCache{p: p}
+	defer segments.dropEmpty()
 	for {
 		first, ok := p.moves.Min()
 		if !ok || first.number > c.Through {
 			return
 		}
 		m := p.mustGet(first.seq)
+		if first.taken != nil {
+			p.finishTakenMove(m, first.taken, c.Cancelled, &segments)
+			continue
+		}
 		if c.Cancelled {
 			p.cancelMove(m)
 		} else {
@@ -266,7 +276,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 		bytes += m.content.size()
 		pending := PendingMove{Partition: p.id, Target: mv.target, Moved: m.toMoved(&mv)}
 		// If a task's move has another target than the task itself, the message returns to the queue that it came from.
-		byTask := !mv.isDeadLetter() && len(p.tasks) > 0
+		byTask := !mv.isDeadLetter() && mv.taken == nil && len(p.tasks) > 0
 		if byTask && p.tasks[0].Target != mv.target { // tasks[0] is the newest
 			pending.ArrivedMs = m.sentMs
 		}
@@ -293,6 +303,9 @@ func (m *message) toMovedAsNew() Moved {
 // receive count.
 func (m *message) toMoved(mv *move) Moved {
 	moved := m.toMovedAsNew()
+	if mv.taken != nil && mv.taken.replacement != nil {
+		moved = Moved{Send: *mv.taken.replacement}
+	}
 	moved.Number = mv.number
 	if mv.isDeadLetter() {
 		moved.SentMs = m.deadLetterSentMs()

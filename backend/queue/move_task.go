@@ -185,7 +185,7 @@ func (p *partition) stepTask() (started []StartedMove) {
 				p.endTask(TaskFailed, failureNoSource)
 				return started
 			}
-			p.startMove(m, p.lastMove+1, target, "") // no source ARN: the message arrives as a new one, not as a dead letter
+			p.startMove(m, move{number: p.lastMove + 1, target: target}) // without a source ARN, it arrives as a new message
 			started = append(started, StartedMove{Number: p.lastMove, Seq: m.seq})
 			p.changeTask(func(t *TaskState) { t.creditMilli -= milliPerMove })
 			t = p.runningTask() // changeTask has replaced it by a copy

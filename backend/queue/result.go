@@ -57,16 +57,19 @@ const (
 	MovesPaused
 	// NotOwner means that a recurring message was rejected, because a schedule of another sender has its name.
 	NotOwner
+	// Relocated means that messages of a take may have been spilled since the leader has located them. Nothing was
+	// changed. The leader locates them again, so clients never get this code.
+	Relocated
 )
 
 // codeMax is the highest code, for the decoder.
-const codeMax = NotOwner
+const codeMax = Relocated
 
 // String returns the code's name in test scripts and server logs.
 func (c Code) String() string {
 	names := [...]string{"ok", "need-settings", "stale-settings", "queue-dropped", "stale-session", "over-limit",
 		"handle-expired", "not-in-flight", "visibility-too-long", "overloaded", "bad-command",
-		"task-running", "no-such-task", "elsewhere", "withheld", "not-owner"}
+		"task-running", "no-such-task", "elsewhere", "withheld", "not-owner", "relocated"}
 	if int(c) < len(names) {
 		return names[c]
 	}
@@ -81,7 +84,7 @@ type Result struct {
 	Sent []Sent
 	// Messages has the messages that a receive delivers, possibly none.
 	Messages []Message
-	// Codes has one entry for each handle of a delete, or for each visibility change.
+	// Codes has one entry for each handle of a delete, each visibility change, or each message of a take.
 	Codes []Code
 	// HeldMs is the total time for which consumers held the messages of a delete, from receive to delete. Lateness counts
 	// the deletes that came after the visibility timeout. Both are for monitoring, and are zero in the response to a

@@ -352,7 +352,7 @@ func (s *script) segments() []string {
 	}
 	var lines []string
 	list := func(r segment) bool {
-		messages, err := p.decodeSegment(r.records)
+		messages, err := p.decodeSegment(r.records, r.removed)
 		require.NoError(s.t, err)
 		line := strings.Repeat("far ", boolToInt(r.position >= delayedPositionBit)) + fmt.Sprintf("run %d:", r.number)
 		for _, m := range messages {

@@ -92,7 +92,7 @@ func (s *State) executeOnce(c *Command) *Result {
 // The client may retry with the same Seq, and the command is then executed at most once.
 func (c Code) Rejected() bool {
 	switch c {
-	case NeedSettings, StaleSettings, StaleSession, Overloaded, BadCommand, Misrouted, MovesPaused:
+	case NeedSettings, StaleSettings, StaleSession, Overloaded, BadCommand, Misrouted, MovesPaused, Relocated:
 		return true
 	default:
 		return false

@@ -38,6 +38,7 @@ import (
 //	  attempt   id, received ms, visible at ms, [[seq, receive], ...]
 //	  fetched   id, until ms, whether it is standalone (source_ids.go); from level 8 on
 //	  move      number, seq, target's account, target's name, source ARN
+//	            | [replacement, segment, index, whether the record is a header], for a take; from level 13 on
 //	  arrival   origin's queue, origin's partition, move number, at ms
 //	  task      id, status, target's account, target's name, rate, started ms, to move, moved, failure, credit,
 //	            step ms | return policy (from level 10 on)
@@ -50,6 +51,7 @@ import (
 //	  delayed   no values; the segments after it have delayed messages
 //	  details   [is a body segment, tenant, visible at ms and seq of the first message,
 //	            [[body segment, messages, bytes], ...]]; precedes each segment that has details; from level 10 on
+//	  contents  first seq, last seq, bitmap of the removed records; precedes a segment; from level 13 on
 //	  horizon   whether it is for tenants (else for delayed messages), horizon ms
 //	  past      whether it is for tenants (else for the main backlog),
 //	            [[[last segment, horizon ms], ...], [[last seq, at ms, delay ms], ...]]; from level 11 on
@@ -114,7 +116,11 @@ const (
 	recordPastSettings
 	recordGap
 	recordSlotGap
+	recordSegmentContents
 )
+
+// moveRecordValues is the number of values in a recordMove, unless a take has started the move.
+const moveRecordValues = 5
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
 type Snapshot struct {
@@ -430,12 +436,19 @@ func (p *partitionState) writeDedupAndAttempts(out *chunkWriter) {
 // writeMoves adds the unfinished moves to other queues, and then the latest move from each other partition.
 func (p *partitionState) writeMoves(out *chunkWriter) {
 	p.moves.Ascend(func(m move) bool {
-		out.encode(recordMove, 5, func(w *msgpack.Writer) {
+		values := moveRecordValues
+		if m.taken != nil {
+			values++
+		}
+		out.encode(recordMove, values, func(w *msgpack.Writer) {
 			w.Uint64(m.number)
 			w.Uint64(m.seq)
 			w.String(m.target.Account)
 			w.String(m.target.Name)
 			w.String(m.sourceARN)
+			if m.taken != nil {
+				w.Value(m.taken)
+			}
 		})
 		return true
 	})

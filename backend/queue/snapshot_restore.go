@@ -7,8 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
 	"chasqui/node/msgpack"
 )
 
@@ -77,8 +75,8 @@ type restorer struct {
 	log *messageLog
 	// inDelayedSegments is true if the next segments have delayed messages.
 	inDelayedSegments bool
-	// nextDetails belong to the next segment.
-	nextDetails *segmentDetails
+	// next has the fields of the next segment that come in records of their own.
+	next segment
 	// migrant is the current migrant: a copy of a partition that is migrating between slots (migrate.go). arrivingList is
 	// the migrant's segment list to which the next segments belong.
 	migrant      *migrant
@@ -131,8 +129,11 @@ func (rs *restorer) readRecord(data []byte) error {
 		rs.readMessage(&r, kind, values)
 	case recordSegmentDetails:
 		expect(1)
-		rs.nextDetails = &segmentDetails{}
-		r.Value(rs.nextDetails)
+		rs.next.details = &segmentDetails{}
+		r.Value(rs.next.details)
+	case recordSegmentContents:
+		expect(3)
+		rs.readSegmentContents(&r)
 	case recordHorizon:
 		expect(2)
 		rs.readHorizon(&r)
@@ -149,8 +150,8 @@ func (rs *restorer) readRecord(data []byte) error {
 		expect(3)
 		rs.readFetched(&r)
 	case recordMove:
-		expect(5)
-		rs.readMove(&r)
+		expect(moveRecordValues, moveRecordValues+1)
+		rs.readMove(&r, values)
 	case recordArrival:
 		expect(4)
 		rs.readArrival(&r)
@@ -245,15 +246,6 @@ func (rs *restorer) readRecord(data []byte) error {
 		r.Fail("unknown kind %d", kind)
 	}
 	return r.Finish()
-}
-
-// readHorizon reads the horizon of a segment list: the send time up to which its messages have expired.
-func (rs *restorer) readHorizon(r *msgpack.Reader) {
-	ofTenants := r.Bool() // otherwise it is that of the delayed segments
-	horizonMs := r.Int64()
-	if rs.partition == nil || !rs.partition.restoreHorizon(ofTenants, horizonMs) {
-		r.Fail("a horizon without segments")
-	}
 }
 
 // readFloor reads the version floor for one shard of the catalog; see versionFloors in migrate.go.
@@ -411,11 +403,16 @@ func (rs *restorer) readAttempt(r *msgpack.Reader) {
 
 // readMove reads an unfinished move to another queue. Its message was restored as visible, and is now marked for the
 // move again.
-func (rs *restorer) readMove(r *msgpack.Reader) {
+func (rs *restorer) readMove(r *msgpack.Reader, values int) {
 	number := r.Uint64()
 	seq := r.Uint64()
 	target := Target{Account: r.String(NameBytesMax), Name: r.String(NameBytesMax)}
-	sourceARN := r.String(NameBytesMax)
+	mv := move{number: number, target: target, sourceARN: r.String(NameBytesMax)}
+	if values > moveRecordValues {
+		mv.taken = &takenMove{}
+		r.Value(mv.taken)
+		mv.taken.replacement = mv.taken.replacement.clone()
+	}
 	if r.Err() != nil {
 		return
 	}
@@ -437,7 +434,7 @@ func (rs *restorer) readMove(r *msgpack.Reader) {
 	}
 	// startMove demands a number above p.lastMove. So lower p.lastMove for the call, and restore it afterwards.
 	p.lastMove = previous
-	p.startMove(m, number, target, sourceARN)
+	p.startMove(m, mv)
 	p.lastMove = rs.lastMove
 	rs.state.trackWork(p.id) // so that the leader continues the move
 }
@@ -530,80 +527,6 @@ func (rs *restorer) readLoad(r *msgpack.Reader) {
 		known.processingTime = meter{atMs: p.clockMs, currentMs: currentMs, previousMs: previousMs}
 		p.fairness.loads.ReplaceOrInsert(known)
 	}
-}
-
-// readSegment reads a segment (a batch of spilled messages; see spill.go). It belongs to the current migrant, message
-// log or partition.
-func (rs *restorer) readSegment(r *msgpack.Reader, values int) {
-	seg := segment{
-		number:   r.Uint64(),
-		messages: int(r.UintMax(SegmentMessagesMax)),
-		bytes:    r.Int64(),
-		oldestMs: r.Int64(),
-		newestMs: r.Int64(),
-		sum:      r.Uint64(),
-		size:     int(r.UintMax(recordBytesMax)),
-		details:  rs.nextDetails,
-	}
-	rs.nextDetails = nil
-	hasRecords := values >= segmentRecordValues // seg.records are its encoded messages; otherwise they are on disk
-	if hasRecords {
-		seg.records = bytes.Clone(r.Bytes(recordBytesMax))
-	}
-	if rs.arrivingList != nil { // an arriving migrant orders its segments by number
-		seg.position = int64(seg.number)
-		rs.arrivingList.insert(seg)
-		return
-	}
-
-	switch {
-	case r.Err() != nil:
-	case !rs.expectsSegment(seg.number) || !seg.consistent(hasRecords):
-		r.Fail("segment %d of %d messages, which belongs to no partition or is damaged", seg.number, seg.messages)
-	case rs.log != nil:
-		rs.addLogSegment(seg)
-	case !rs.partition.restoreSegment(seg, rs.inDelayedSegments):
-		r.Fail("segment %d after the active one", seg.number)
-	}
-}
-
-// expectsSegment reports whether the current message log or partition has assigned the given segment number.
-func (rs *restorer) expectsSegment(number uint64) bool {
-	switch {
-	case rs.log != nil:
-		return number <= rs.log.lastSegment
-	case rs.partition != nil:
-		return number <= rs.partition.lastSegment
-	default:
-		return false
-	}
-}
-
-// consistent reports whether the fields of a restored segment agree with each other. hasRecords is false if the
-// snapshot has only a reference to the segment's encoded messages.
-func (seg *segment) consistent(hasRecords bool) bool {
-	switch {
-	case seg.messages == 0 || seg.oldestMs > seg.newestMs:
-		return false
-	case !hasRecords:
-		return !seg.isActive() // only closed segments are on disk
-	case seg.size != len(seg.records):
-		return false
-	default:
-		return seg.isActive() || seg.sum == xxhash.Sum64(seg.records) // only closed segments have a checksum
-	}
-}
-
-// readSegmentList reads the record that follows the segments of a partition's main backlog.
-func (rs *restorer) readSegmentList(r *msgpack.Reader) {
-	maxMessages := int(r.UintMax(SegmentMessagesMax))
-	horizonMs := r.Int64()
-	if rs.partition == nil || rs.partition.spilledMain == nil {
-		r.Fail("a segment list without segments")
-		return
-	}
-	rs.partition.spilledMain.maxMessages = maxMessages
-	rs.partition.spilledMain.horizonMs = horizonMs
 }
 
 func decodePartitionID(r *msgpack.Reader) PartitionID {

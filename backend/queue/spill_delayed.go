@@ -58,8 +58,7 @@ func (p *partition) spillDelayed(c *Spill) *Result {
 		seg.add(&spilled[i], spilled[i].visibleAtMs) // so the segment's oldestMs and newestMs are due times
 		p.removeResident(spilled[i])
 	}
-	p.lastSegment++
-	seg.close(p.lastSegment)
+	p.numberSegment(&seg)
 	seg = p.addDelayedSegment(seg)
 	if l := p.spilledDelayed; c.ShortDelays && !l.hasShortDelays {
 		// From now on the list has messages that can expire. So it needs a horizon: the send time up to which they have

@@ -321,7 +321,7 @@ func (p *partition) inline(c *Inline) *Result {
 	result := &Result{}
 	for i := range c.Bodies {
 		m, ok := p.get(c.Bodies[i].Seq)
-		if !ok || m.content.evicted == nil {
+		if !ok || m.content.evicted == nil || p.keepsBodyRef(&m) {
 			continue
 		}
 		decoded := m.toDelivered()

@@ -33,7 +33,7 @@ type segmentList struct {
 	recordBytesInMemory int64
 	// digest is the sum of the hashes of the closed segments.
 	digest uint64
-	// detailBytes estimates the memory of the segmentDetails, the optional fields that only some segments have.
+	// detailBytes estimates the memory of the segmentDetails and bitmaps, which only some segments have.
 	detailBytes int64
 	// hasShortDelays is for the list of delayed messages. It is true if the list may have messages with ordinary delays,
 	// which can expire, and not only messages with long delays.
@@ -73,8 +73,11 @@ func (l *segmentList) updateTotals(seg *segment, sign int) {
 		pinBytes := int64(len(d.pins)) * pinCost.memory // a pin counts seg's references to one body segment
 		l.detailBytes += int64(sign) * (detailsCost.memory + int64(len(d.tenant)) + pinBytes)
 	}
+	if seg.removed != nil {
+		l.detailBytes += int64(sign * len(seg.removed))
+	}
 	if !seg.isActive() { // only a closed segment has a checksum
-		l.digest += uint64(sign) * mix(seg.number, seg.sum)
+		l.digest += uint64(sign) * mix(seg.number, seg.sum+seg.removed.hash())
 	}
 }
 

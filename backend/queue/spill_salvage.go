@@ -139,7 +139,10 @@ func (p *partition) scan(damaged *Segment, records []byte, visit func(m message,
 		}
 		return ms >= damaged.OldestMs && ms <= damaged.NewestMs
 	}
+	_, seg, _ := p.findSpilled(damaged.ID.Number)
 	var previousSeq uint64
+	// Records can be counted only up to the first damage. After it, a removed message cannot be told from the others.
+	index, intactUntil := 0, 0
 	for at := 0; at < len(records); {
 		r := msgpack.NewReader(records[at:])
 		kind, values := readRecordStart(&r)
@@ -153,7 +156,14 @@ func (p *partition) scan(damaged *Segment, records []byte, visit func(m message,
 			continue
 		}
 		end := len(records) - r.Len()
-		visit(m, records[at:end])
+		counted := at == intactUntil
+		if !counted || !seg.removed.has(index) {
+			visit(m, records[at:end])
+		}
+		if counted {
+			index++
+			intactUntil = end
+		}
 		at = end
 		previousSeq = m.seq
 	}

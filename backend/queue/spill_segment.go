@@ -48,8 +48,9 @@ type Segment struct {
 	Records []byte
 	// Position orders the segments of a partition. The same segment may have another position on another replica.
 	Position int64
-	// Messages is the number of messages in the segment. OldestMs and NewestMs are the earliest and the latest time from
-	// which the retention of one of them counts. The state sets these three fields; they are not stored with the segment.
+	// Messages is the number of messages in the segment that have not been removed. OldestMs and NewestMs are the earliest
+	// and the latest time from which the retention of a message counts. The state sets these three fields; they are not
+	// stored with the segment.
 	Messages           int
 	OldestMs, NewestMs int64
 }
@@ -64,10 +65,13 @@ type segment struct {
 	position int64
 	// number identifies the segment in its partition, and is never reused. It is activeSegment until the segment is
 	// closed.
-	number   uint64
+	number uint64
+	// messages counts the messages that have not been removed, and bytes is the size of their bodies and attributes.
 	messages int
-	// bytes is the size of all bodies and attributes.
-	bytes int64
+	bytes    int64
+	// seqs is the range of the sequence numbers, and removed marks the removed messages; see spill_removed.go.
+	seqs    seqRange
+	removed *removedRecords
 	// oldestMs and newestMs are the earliest and the latest time from which the retention of one of the messages counts.
 	oldestMs, newestMs int64
 	// sum is the checksum of records, and size their length. records is set to nil once the slot has stored them on disk.
@@ -170,6 +174,7 @@ func (seg *segment) add(m *message, retentionStartMs int64) {
 	}
 	seg.oldestMs = min(seg.oldestMs, retentionStartMs)
 	seg.newestMs = max(seg.newestMs, retentionStartMs)
+	seg.seqs.add(m.assignedSeq())
 	seg.messages++
 	seg.bytes += int64(m.content.size())
 }
@@ -219,6 +224,7 @@ func (seg *segment) write(out *chunkWriter, referenceOnly bool) {
 	if seg.details != nil {
 		out.encode(recordSegmentDetails, 1, func(w *msgpack.Writer) { w.Value(seg.details) })
 	}
+	seg.writeContents(out)
 	values := segmentRecordValues
 	if referenceOnly {
 		values--
@@ -237,14 +243,17 @@ func (seg *segment) write(out *chunkWriter, referenceOnly bool) {
 	})
 }
 
-// decodeSegment decodes the records of a segment. Each message gets its own copy of its bytes. It returns an error if
-// the records are damaged, or if a message could not become resident in p.
-func (p *partition) decodeSegment(records []byte) ([]message, error) {
+// decodeSegment decodes the records of a segment, except the removed ones. Each message gets its own copy of its bytes.
+// It returns an error if the records are damaged, or if a message could not become resident in p.
+func (p *partition) decodeSegment(records []byte, removed *removedRecords) ([]message, error) {
 	r := msgpack.NewReader(records)
 	var found []message
 	var previousSeq uint64
-	for r.Len() > 0 && r.Err() == nil {
+	for index := 0; r.Len() > 0 && r.Err() == nil; index++ {
 		m := p.decodeRecord(&r)
+		if removed.has(index) {
+			continue
+		}
 		// The record is invalid if m cannot have been spilled, or if m is already resident.
 		if r.Err() == nil && (!p.couldBeSpilled(&m, previousSeq) || p.messages.Has(m)) {
 			r.Fail("message %d after %d in a segment, the last seq is %d", m.seq, previousSeq, p.lastSeq)
@@ -277,7 +286,7 @@ func (p *partition) readSegment(seg *segment, id PartitionID, readRecords Record
 			return nil, err
 		}
 	}
-	found, err := p.decodeSegment(records)
+	found, err := p.decodeSegment(records, seg.removed)
 	if err != nil {
 		return nil, fmt.Errorf("segment %d of partition %v: %w", seg.number, p.id, err)
 	}

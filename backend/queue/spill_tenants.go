@@ -101,8 +101,7 @@ func (p *partition) spillTenant(c *Spill) *Result {
 		p.removeResident(spilled[i])
 	}
 	p.lowerHorizon(p.spilledTenants, seg.oldestMs)
-	p.lastSegment++
-	seg.close(p.lastSegment)
+	p.numberSegment(&seg)
 	seg = p.addTenantSegment(seg)
 	p.closedSegments = append(p.closedSegments, seg.export(p.id))
 	return &Result{SpilledSeqs: seqsOf(spilled)}

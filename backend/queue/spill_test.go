@@ -2,7 +2,6 @@ package queue
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/msgpack"
 )
 
 // spilledPair are two states that get the same commands. One of them also spills and reloads, and perhaps its segments
@@ -108,11 +105,17 @@ func (p *spilledPair) apply(c Command) *Result {
 		readEvicted(p, p.spilling, p.disk, &other.Messages[i])
 	}
 	require.Equal(p, result.Encode(), other.Encode())
+	p.shuffleTiers(c.Partition)
+	return result
+}
+
+// shuffleTiers spills and reloads messages of a partition at random, and may restore the state from a snapshot.
+func (p *spilledPair) shuffleTiers(id PartitionID) {
 	for range rapid.IntRange(0, 3).Draw(p.T, "folds") {
 		if !p.spilling.old.fewerCommands {
-			p.relieve(c.Partition)
+			p.relieve(id)
 		}
-		first, ok := p.spilling.FirstSegment(c.Partition)
+		first, ok := p.spilling.FirstSegment(id)
 		if ok && !p.keepsBacklog && rapid.Bool().Draw(p.T, "unfold") {
 			p.reload(&first)
 		} else {
@@ -120,7 +123,7 @@ func (p *spilledPair) apply(c Command) *Result {
 				MaxMessages: rapid.IntRange(1, 6).Draw(p.T, "most"),
 				DueMs:       rapid.SampledFrom([]int64{0, p.nowMs}).Draw(p.T, "due"),
 			}
-			p.spill(&Command{Partition: c.Partition, Kind: KindSpill, Spill: &fold})
+			p.spill(&Command{Partition: id, Kind: KindSpill, Spill: &fold})
 		}
 	}
 	for _, run := range p.spilling.TakeClosedSegments() {
@@ -138,62 +141,14 @@ func (p *spilledPair) apply(c Command) *Result {
 		p.spilling = restored
 	}
 	checkIndexes(p, p.spilling)
-	return result
 }
 
-// requireSameMessages compares the messages that can be seen without opening any.
+// requireSameMessages compares the messages that can be seen without reloading any.
 func (p *spilledPair) requireSameMessages() {
 	for _, id := range p.plain.Partitions() {
-		all, found := p.plain.Peek(id, 0, PeekMax, p.nowMs), p.spilling.Peek(id, 0, PeekMax, p.nowMs)
-		// PeekSpilled has them too.
-		found = slices.DeleteFunc(found, func(m Peeked) bool { return m.Seq >= DelayedSegmentBits })
-		require.NoError(p, p.spilling.PeekSpilled(id, p.nowMs,
-			func(run *Segment) ([]byte, error) { return p.disk[run.ID], nil },
-			func(waiting []Peeked) error {
-				found = append(found, waiting...)
-				return nil
-			}))
-		for i := range found {
-			readEvicted(p, p.spilling, p.disk, &found[i])
-		}
+		p.requireSameScan(id, ScanQuery{Limit: 3}, func() {})
 		p.requireSameBackup(id)
-		p.requireLineIsShown(id, all)
-		slices.SortFunc(found, func(a, b Peeked) int { return cmp.Compare(a.Seq, b.Seq) })
-		require.Equal(p, encodePeeked(all), encodePeeked(found))
 	}
-}
-
-// requireLineIsShown pages through all messages as an operator does.
-func (p *spilledPair) requireLineIsShown(id PartitionID, all []Peeked) {
-	var want, shown []uint64
-	for i := range all {
-		want = append(want, all[i].Seq)
-	}
-	for _, after := range []uint64{0, SpilledBit} {
-		for read := (*Segment)(nil); ; {
-			page, missing := p.spilling.PeekStored(id, after, 2, p.nowMs, read)
-			if read = missing; read != nil {
-				read.Records = p.disk[read.ID]
-				continue
-			}
-			if len(page) == 0 {
-				break
-			}
-			for i := range page {
-				after, shown = page[i].Seq, append(shown, page[i].ToDelete.Seq)
-			}
-		}
-	}
-	require.ElementsMatch(p, want, shown)
-}
-
-func encodePeeked(found []Peeked) (encoded [][]byte) {
-	for i := range found {
-		var w msgpack.Writer
-		found[i].EncodeTo(&w)
-		encoded = append(encoded, w.Body())
-	}
-	return encoded
 }
 
 func (p *spilledPair) reload(first *Segment) {

@@ -93,6 +93,9 @@ func (p *partition) removeSegment(l *segmentList, seg *segment) {
 		p.tenantBacklogs.remove(seg)
 	}
 	if l.messages > 0 {
+		if first := l.first(); first.messages == 0 && l == p.spilledMain { // it has waited for seg; see dropIfEmpty
+			p.removeSegment(l, &first)
+		}
 		return
 	}
 	switch l {
@@ -102,6 +105,7 @@ func (p *partition) removeSegment(l *segmentList, seg *segment) {
 		p.spilledDelayed = nil
 	case p.spilledTenants:
 		p.spilledTenants = nil
+		p.tenantBacklogs = tenantBacklogs{}
 	case p.bodySegments:
 		p.bodySegments = nil
 	}
@@ -220,6 +224,11 @@ func (p *partition) restoreSegment(seg segment, delayed bool) bool {
 		return false // the active segment must be the last
 	}
 	if seg.isActive() {
+		var err error
+		seg.seqs, err = seqRangeOf(seg.records)
+		if err != nil {
+			return false
+		}
 		p.spilledMain.addToTotals(&seg)
 		p.spilledMain.active = seg
 	} else {

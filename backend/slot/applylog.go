@@ -99,6 +99,11 @@ func (t *appliedText) input(c *queue.Command) {
 		}
 	case queue.KindRemove:
 		t.entry("seq", c.Remove.Seq, "deadLetter", c.Remove.DeadLetter)
+	case queue.KindTake:
+		for i := range c.Take.Messages {
+			m := &c.Take.Messages[i]
+			t.entry("seq", m.Seq, "action", uint64(c.Take.Action), "states", uint64(c.Take.States), "id", m.MessageID[:])
+		}
 	case queue.KindTransfer:
 		t.transfer(c.Transfer)
 	case queue.KindFetch:

@@ -130,11 +130,11 @@ func (s *Slot) afterMigrationStep() {
 }
 
 // mayStartMove reports whether a command should wake the task that moves messages to other queues. That is the case for
-// a receive, which may create dead letters, and for the start of a move task. A visibility change with Failed can start
-// a move too, but the task finds that move on its next timer tick.
+// a receive, which may create dead letters, for a take, and for the start of a move task. A visibility change with
+// Failed can start a move too, but the task finds that move on its next timer tick.
 func mayStartMove(c *queue.Command) bool {
 	startsTask := c.Kind == queue.KindMoveTask && c.MoveTask != nil && c.MoveTask.Operation == queue.TaskStart
-	return c.Kind == queue.KindReceive || startsTask
+	return c.Kind == queue.KindReceive || c.Kind == queue.KindTake || startsTask
 }
 
 // wakeDirty checks the long polls on the dirty partitions, which this entry's commands may have changed (markDirty). It

@@ -45,4 +45,6 @@ const (
 	ProtectedRetention = 13
 	// MissingTargetLast lets frontends send catalog.MissingTarget. Earlier catalogs would store it.
 	MissingTargetLast = 13
+	// Takes lets operators take messages out of segments, whose snapshots then say which messages they have.
+	Takes = 13
 )
