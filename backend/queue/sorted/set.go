@@ -27,8 +27,10 @@ const (
 	pageBytes = 4096
 	// minPageValues is the least number of values in a full page, however large they are.
 	minPageValues = 16
-	// firstValues is the initial capacity of the first page. It is small, so that a nearly empty set takes little memory.
-	firstValues = 8
+	// firstValues is the initial capacity of the first page, or 1 for values of more than smallValueBytes. So a nearly
+	// empty set takes little memory.
+	firstValues     = 8
+	smallValueBytes = 64
 	// indexDegree is the degree of the tree of pages: nodes of up to 63 pointers.
 	indexDegree = 32
 	// A page other than the last is reallocated when its values use less than 1/shrinkBelow of its capacity.
@@ -47,19 +49,22 @@ type Set[T any] struct {
 	// first write.
 	owner *owner
 	// index has all pages, ordered by their first values. No page is empty. A page's first value may change without an
-	// update of the index, because the new first value is still between the neighbouring pages.
+	// update of the index, because the new first value is still between the neighbouring pages. The index is nil until
+	// the set has a second page, because a host may have a million sets, most of them small or empty.
 	index *btree.BTreeG[*page[T]]
 	// last is the last page, nil if there is none. recent is the page that was searched for most recently, nil if it
 	// is not known.
 	last, recent *page[T]
-	// search is nil before the first search.
+	// wanted has the value to find, and search the other variables of a search in the index. The compare function and the
+	// index get pointers to them, so local variables would escape to the heap at every search. The set reuses these
+	// instead. Each is nil until it is needed.
+	wanted *[1]T
 	search *search[T]
 }
 
-// search has the variables of a search. The compare function and the index get pointers to them, so local variables
-// would escape to the heap at every search. The set reuses these instead.
+// search has the variables of a search in the index.
 type search[T any] struct {
-	// wanted is a page that contains only the value to find. It is the key for searching the index.
+	// wanted is a page that contains only Set.wanted. It is the key for searching the index.
 	wanted page[T]
 	found  *page[T]
 	// find is a visitor of the index that writes to found.
@@ -80,18 +85,18 @@ type page[T any] struct {
 // positive number if a comes after b, and 0 if they are equal. The set holds at most one of several equal values.
 // compare must neither change the values nor keep the pointers.
 func New[T any](compare func(a, b *T) int) *Set[T] {
-	s := &Set[T]{compare: compare, pageValues: max(minPageValues, pageBytes/int(reflect.TypeFor[T]().Size()))}
-	less := func(a, b *page[T]) bool { return compare(&a.values[0], &b.values[0]) < 0 }
-	// The free list of nodes has size 0, because an idle queue should take little memory.
-	s.index = btree.NewWithFreeListG(indexDegree, less, btree.NewFreeListG[*page[T]](0))
-	return s
+	return &Set[T]{compare: compare, pageValues: max(minPageValues, pageBytes/int(reflect.TypeFor[T]().Size()))}
 }
 
 // Clone returns a set with the same values. It copies no value, so its time does not depend on their number. Both
 // sets share all pages. Before one of them writes to a page, it copies that page.
 func (s *Set[T]) Clone() *Set[T] {
 	s.owner = nil // s no longer owns its pages either
-	return &Set[T]{compare: s.compare, pageValues: s.pageValues, len: s.len, index: s.index.Clone(), last: s.last}
+	clone := &Set[T]{compare: s.compare, pageValues: s.pageValues, len: s.len, last: s.last}
+	if s.index != nil {
+		clone.index = s.index.Clone()
+	}
+	return clone
 }
 
 // Len returns the number of values.
@@ -99,7 +104,7 @@ func (s *Set[T]) Len() int { return s.len }
 
 // Min returns the first value, or false if the set is empty.
 func (s *Set[T]) Min() (T, bool) {
-	if first, ok := s.index.Min(); ok {
+	if first := s.firstPage(); first != nil {
 		return first.values[0], true
 	}
 	var none T
@@ -155,7 +160,7 @@ func (s *Set[T]) push(x T) {
 	if s.last != nil && len(s.last.values) < s.pageValues {
 		p := s.writable(s.last)
 		if n := len(p.values); n == cap(p.values) { // doubles the capacity, but not beyond a full page
-			p.values = append(make([]T, 0, min(s.pageValues, max(firstValues, 2*n))), p.values...)
+			p.values = append(make([]T, 0, min(s.pageValues, max(s.firstValues(), 2*n))), p.values...)
 		}
 		p.values = append(p.values, x)
 		return
@@ -163,11 +168,61 @@ func (s *Set[T]) push(x T) {
 
 	capacity := s.pageValues // more appends will probably follow
 	if s.last == nil {
-		capacity = firstValues
+		capacity = s.firstValues()
 	}
 	p := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, capacity), x)}
-	s.index.ReplaceOrInsert(p)
+	if s.last != nil {
+		s.addPage(p)
+	}
 	s.last = p
+}
+
+// firstValues returns the initial capacity of the first page.
+func (s *Set[T]) firstValues() int {
+	if s.pageValues < pageBytes/smallValueBytes {
+		return 1
+	}
+	return firstValues
+}
+
+// addPage adds a page to a set that is not empty.
+func (s *Set[T]) addPage(p *page[T]) {
+	if s.index == nil {
+		compare := s.compare // clones share less, so it must not refer to s
+		less := func(a, b *page[T]) bool { return compare(&a.values[0], &b.values[0]) < 0 }
+		// The free list of nodes has size 0, because an idle queue should take little memory.
+		s.index = btree.NewWithFreeListG(indexDegree, less, btree.NewFreeListG[*page[T]](0))
+		s.index.ReplaceOrInsert(s.last)
+	}
+	s.index.ReplaceOrInsert(p)
+}
+
+// firstPage returns the first page, or nil if the set is empty.
+func (s *Set[T]) firstPage() *page[T] {
+	if s.index == nil {
+		return s.last
+	}
+	first, _ := s.index.Min()
+	return first
+}
+
+// ascendPages calls visit with the pages in order, beginning with start, until it returns false. start is nil if the
+// set is empty.
+func (s *Set[T]) ascendPages(start *page[T], visit func(*page[T]) bool) {
+	if s.index != nil {
+		s.index.AscendGreaterOrEqual(start, visit)
+	} else if start != nil {
+		visit(start)
+	}
+}
+
+// descendPages is like ascendPages, in the opposite order.
+func (s *Set[T]) descendPages(start *page[T], visit func(*page[T]) bool) {
+	if s.index != nil {
+		s.index.DescendLessOrEqual(start, visit)
+	} else if start != nil {
+		visit(start)
+	}
 }
 
 // insert adds x to p, before the value at index at. x may come before all values of p only if p is the first page.
@@ -179,7 +234,7 @@ func (s *Set[T]) insert(p *page[T], at int, x T) {
 		second := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, s.pageValues), p.values[half:]...)}
 		clear(p.values[half:])
 		p.values = p.values[:half]
-		s.index.ReplaceOrInsert(second)
+		s.addPage(second)
 		if p == s.last {
 			s.last = second
 		}
@@ -207,8 +262,8 @@ func (s *Set[T]) Delete(x T) (T, bool) {
 
 // DeleteMin removes the first value and returns it, or returns false if the set is empty.
 func (s *Set[T]) DeleteMin() (T, bool) {
-	first, ok := s.index.Min()
-	if !ok {
+	first := s.firstPage()
+	if first == nil {
 		var none T
 		return none, false
 	}
@@ -218,9 +273,9 @@ func (s *Set[T]) DeleteMin() (T, bool) {
 // DeleteLessThan removes the values that come before x.
 func (s *Set[T]) DeleteLessThan(x T) {
 	wanted := s.setWanted(x)
-	defer s.search.forget()
+	defer s.forgetWanted()
 	for s.len > 0 {
-		first, _ := s.index.Min()
+		first := s.firstPage()
 		n := 0
 		for n < len(first.values) && s.compare(&first.values[n], wanted) < 0 {
 			n++
@@ -245,10 +300,13 @@ func (s *Set[T]) DeleteLessThan(x T) {
 	}
 }
 
-// drop removes a page with all its values.
+// drop removes a page whose values the caller has subtracted from len.
 func (s *Set[T]) drop(p *page[T]) {
-	s.index.Delete(p)
-	if p == s.last {
+	if s.len == 0 {
+		s.index = nil
+		s.last = nil
+	} else {
+		s.index.Delete(p)
 		s.last, _ = s.index.Max()
 	}
 	if p == s.recent {
@@ -284,7 +342,7 @@ func (s *Set[T]) remove(p *page[T], at int) T {
 
 // Ascend calls visit with the values in order until it returns false. visit must not change the set.
 func (s *Set[T]) Ascend(visit func(T) bool) {
-	s.index.Ascend(func(p *page[T]) bool { return p.ascend(0, visit) })
+	s.ascendPages(s.firstPage(), func(p *page[T]) bool { return p.ascend(0, visit) })
 }
 
 // AscendGreaterOrEqual is like Ascend, but begins with the first value that does not come before x.
@@ -293,7 +351,7 @@ func (s *Set[T]) AscendGreaterOrEqual(x T, visit func(T) bool) {
 		return
 	}
 	start, at, _ := s.seek(x)
-	s.index.AscendGreaterOrEqual(start, func(p *page[T]) bool {
+	s.ascendPages(start, func(p *page[T]) bool {
 		from := 0
 		if p == start {
 			from = at
@@ -304,7 +362,7 @@ func (s *Set[T]) AscendGreaterOrEqual(x T, visit func(T) bool) {
 
 // AscendLessThan is like Ascend, but ends before the first value that does not come before x.
 func (s *Set[T]) AscendLessThan(x T, visit func(T) bool) {
-	s.index.Ascend(func(p *page[T]) bool {
+	s.ascendPages(s.firstPage(), func(p *page[T]) bool {
 		for i := range p.values {
 			if s.compare(&p.values[i], &x) >= 0 || !visit(p.values[i]) {
 				return false
@@ -316,7 +374,7 @@ func (s *Set[T]) AscendLessThan(x T, visit func(T) bool) {
 
 // Descend is like Ascend, but begins with the last value.
 func (s *Set[T]) Descend(visit func(T) bool) {
-	s.index.Descend(func(p *page[T]) bool {
+	s.descendPages(s.last, func(p *page[T]) bool {
 		for i := len(p.values) - 1; i >= 0; i-- {
 			if !visit(p.values[i]) {
 				return false
@@ -332,7 +390,7 @@ func (s *Set[T]) DescendLessThan(x T, visit func(T) bool) {
 		return
 	}
 	start, at, _ := s.seek(x)
-	s.index.DescendLessOrEqual(start, func(p *page[T]) bool {
+	s.descendPages(start, func(p *page[T]) bool {
 		from := len(p.values)
 		if p == start {
 			from = at
@@ -363,7 +421,7 @@ func (s *Set[T]) seek(x T) (p *page[T], at int, found bool) {
 		return nil, 0, false
 	}
 	wanted := s.setWanted(x)
-	defer s.search.forget()
+	defer s.forgetWanted()
 
 	// Find the page. Try the last one and the most recently used one before searching the index.
 	last := s.last
@@ -371,13 +429,13 @@ func (s *Set[T]) seek(x T) (p *page[T], at int, found bool) {
 	switch {
 	case s.compare(wanted, &last.values[len(last.values)-1]) > 0:
 		return last, len(last.values), false
-	case s.compare(wanted, &last.values[0]) >= 0:
+	case s.index == nil || s.compare(wanted, &last.values[0]) >= 0:
 		p = last
 	case recent != nil && s.compare(wanted, &recent.values[0]) >= 0 &&
 		s.compare(wanted, &recent.values[len(recent.values)-1]) <= 0:
 		p = recent
 	default:
-		p = s.search.findPage(s.index)
+		p = s.findPage()
 		s.recent = p
 	}
 
@@ -397,40 +455,40 @@ func (s *Set[T]) seek(x T) (p *page[T], at int, found bool) {
 	return p, low, false
 }
 
-// setWanted copies x into s.search and returns a pointer to the copy, which is valid until s.search.forget.
+// setWanted copies x into s.wanted and returns a pointer to the copy, which is valid until forgetWanted.
 func (s *Set[T]) setWanted(x T) *T {
-	if s.search == nil {
-		s.search = newSearch[T]()
+	if s.wanted == nil {
+		s.wanted = new([1]T)
 	}
-	s.search.wanted.values[0] = x
-	return &s.search.wanted.values[0]
+	s.wanted[0] = x
+	return &s.wanted[0]
 }
 
-func newSearch[T any]() *search[T] {
-	s := &search[T]{wanted: page[T]{values: make([]T, 1)}}
+// forgetWanted drops the references of the wanted value, so that the garbage collector can free them.
+func (s *Set[T]) forgetWanted() { *s.wanted = [1]T{} }
+
+// findPage returns the last page whose first value does not come after the wanted one, or the first page if there is
+// none.
+func (s *Set[T]) findPage() *page[T] {
+	if s.search == nil {
+		s.search = newSearch(s.wanted)
+	}
+	s.index.DescendLessOrEqual(&s.search.wanted, s.search.find)
+	found := s.search.found
+	s.search.found = nil
+	if found == nil {
+		return s.firstPage()
+	}
+	return found
+}
+
+func newSearch[T any](wanted *[1]T) *search[T] {
+	s := &search[T]{wanted: page[T]{values: wanted[:]}}
 	s.find = func(p *page[T]) bool {
 		s.found = p
 		return false
 	}
 	return s
-}
-
-// findPage returns the last page whose first value does not come after the wanted one, or the first page if there is
-// none.
-func (s *search[T]) findPage(index *btree.BTreeG[*page[T]]) *page[T] {
-	s.found = nil
-	index.DescendLessOrEqual(&s.wanted, s.find)
-	if s.found == nil {
-		s.found, _ = index.Min()
-	}
-	return s.found
-}
-
-// forget drops the references of a search, so that the garbage collector can free them.
-func (s *search[T]) forget() {
-	var none T
-	s.wanted.values[0] = none
-	s.found = nil
 }
 
 // ownerToken returns the set's owner token, and creates it if needed.
@@ -448,7 +506,9 @@ func (s *Set[T]) writable(p *page[T]) *page[T] {
 	}
 	capacity := max(len(p.values), min(s.pageValues, cap(p.values))) // the same as p's, but not beyond a full page
 	copied := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, capacity), p.values...)}
-	s.index.ReplaceOrInsert(copied) // replaces p, which has the same first value
+	if s.index != nil {
+		s.index.ReplaceOrInsert(copied) // replaces p, which has the same first value
+	}
 	if p == s.last {
 		s.last = copied
 	}

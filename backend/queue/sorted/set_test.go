@@ -61,19 +61,22 @@ func (c checked) same() {
 	gotMax, gotOK := c.set.Max()
 	require.Equal(c.t, wantOK, gotOK)
 	require.Equal(c.t, wantMax, gotMax)
+	if wanted := c.set.wanted; wanted != nil {
+		require.Zero(c.t, wanted[0], "keeps memory alive")
+	}
 	if s := c.set.search; s != nil {
-		require.Zero(c.t, s.wanted.values[0], "keeps memory alive")
 		require.Nil(c.t, s.found, "keeps memory alive")
 	}
-	last, _ := c.set.index.Max()
-	require.Same(c.t, last, c.set.last)
+	var last *page[value]
 	recent := c.set.recent == nil
-	c.set.index.Ascend(func(p *page[value]) bool {
+	c.set.ascendPages(c.set.firstPage(), func(p *page[value]) bool {
+		last = p
 		require.NotEmpty(c.t, p.values)
 		require.LessOrEqual(c.t, len(p.values), c.set.pageValues)
 		recent = recent || p == c.set.recent
 		return true
 	})
+	require.Same(c.t, last, c.set.last)
 	require.True(c.t, recent, "the page used last is not in the index")
 }
 
@@ -247,4 +250,10 @@ func FuzzSet(f *testing.F) {
 			c.same()
 		}
 	})
+}
+
+func TestAnEmptySetIsOneAllocation(t *testing.T) {
+	var s *Set[value]
+	require.EqualValues(t, 1, testing.AllocsPerRun(10, func() { s = New(compareValues) }))
+	require.EqualValues(t, 1, testing.AllocsPerRun(10, func() { s = s.Clone() }))
 }
