@@ -23,6 +23,9 @@ const (
 	quietTime    = 2 * time.Second
 	quietBytes   = 4 << 20
 	releaseBytes = 8 << 20
+	// Returning memory takes a collection, whose cost grows with the live heap. So a large heap waits until the process
+	// has allocated 1/releaseParts of it.
+	releaseParts = 4
 )
 
 // fitHeap sets the room for garbage after each collection, and returns free memory to the operating system after a
@@ -43,7 +46,7 @@ func fitHeap(ctx context.Context) {
 				debug.SetGCPercent(percent)
 			}
 		case <-ticks.C:
-			if releases.isDue(readBytes("/gc/heap/allocs:bytes")) {
+			if releases.isDue(readBytes("/gc/heap/allocs:bytes"), readBytes("/gc/heap/live:bytes")) {
 				debug.FreeOSMemory()
 			}
 		}
@@ -65,10 +68,10 @@ func garbagePercent(liveBytes int64) int {
 type releaser struct{ atLastTick, atLastRelease int64 }
 
 // isDue must be called once per quietTime, with the bytes that the process has allocated since its start.
-func (r *releaser) isDue(allocated int64) bool {
+func (r *releaser) isDue(allocated, liveBytes int64) bool {
 	quiet := allocated-r.atLastTick < quietBytes
 	r.atLastTick = allocated
-	if !quiet || allocated-r.atLastRelease < releaseBytes {
+	if !quiet || allocated-r.atLastRelease < max(releaseBytes, liveBytes/releaseParts) {
 		return false
 	}
 	r.atLastRelease = allocated

@@ -14,11 +14,11 @@ func TestGarbageGetsAFixedAmountUntilTheHeapIsLarge(t *testing.T) {
 
 func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
 	var r releaser
-	var allocated int64
+	var allocated, live int64
 	releases := func(ticks int, mibPerTick int64) (n int) {
 		for range ticks {
 			allocated += mibPerTick << 20
-			if r.isDue(allocated) {
+			if r.isDue(allocated, live) {
 				n++
 			}
 		}
@@ -28,4 +28,6 @@ func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
 	require.Equal(t, 1, releases(1, 2), "as soon as the load has ended")
 	require.Zero(t, releases(100, 0))
 	require.Equal(t, 25, releases(100, 2), "an idle host of a cluster")
+	live = 400 << 20
+	require.Equal(t, 2, releases(100, 2), "an idle host with many queues")
 }
