@@ -31,6 +31,10 @@ const (
 	lately = time.Minute
 	// latePeriodMax bounds how long late deletes are collected. They are reported for at most twice as long.
 	latePeriodMax = 30 * time.Minute
+	// A frontend that knows quietConsumersMin consumers, none of which is active, skips up to quietSkipsMax reports in a
+	// row. That is too few for a leader to drop the last one (backend.ConsumersKeep).
+	quietConsumersMin = 1000
+	quietSkipsMax     = 3
 	// KeyBytesMax bounds ID.Key. Without signatures the id of an access key can be any text.
 	KeyBytesMax = 128
 	// clientBytesMax bounds what is kept of a program's description of itself.
@@ -222,7 +226,13 @@ func (c *Consumer) NoteLate(late queue.Lateness, timeout time.Duration) {
 
 // report tells the slots about their consumers until ctx ends.
 func (t *Table) report(ctx context.Context) {
+	skipped := 0
 	for node.Wait(ctx, t.host.Clock, backend.ConsumersInterval) == nil {
+		if skipped < quietSkipsMax && t.isLargeAndQuiet() {
+			skipped++
+			continue
+		}
+		skipped = 0
 		reports := t.Reports()
 		sent, cancel := context.WithTimeout(ctx, backend.ConsumersInterval/2)
 		t.host.Tasks.Each("report consumers of a slot", len(reports), func(i int) { // slots without a leader take long
@@ -235,12 +245,28 @@ func (t *Table) report(ctx context.Context) {
 	}
 }
 
+// isLargeAndQuiet reports whether the next reports would be expensive, and would say nothing new.
+func (t *Table) isLargeAndQuiet() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.known) < quietConsumersMin || len(t.subscriptions) > 0 {
+		return false
+	}
+	sinceMs := t.host.Clock.Now().Add(-2 * lately).UnixMilli()
+	for _, c := range t.known {
+		if c.lastMs.Load() > sinceMs {
+			return false
+		}
+	}
+	return true
+}
+
 // Reports returns what the slots are to know, in their order, and forgets consumers that are gone.
 func (t *Table) Reports() (reports []backend.ConsumersReport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.host.Clock.Now()
-	slots, deliveries := map[uint16][]backend.Consumer{}, t.deliveriesAt(now)
+	slots, deliveries := map[uint16][]*Consumer{}, t.deliveriesAt(now)
 	for slot := range deliveries {
 		slots[slot] = nil
 	}
@@ -250,10 +276,13 @@ func (t *Table) Reports() (reports []backend.ConsumersReport) {
 			continue
 		}
 		slot := uint16(c.slot.Load())
-		slots[slot] = append(slots[slot], c.at(now))
+		slots[slot] = append(slots[slot], c)
 	}
 	for _, slot := range slices.Sorted(maps.Keys(slots)) {
-		found := slots[slot]
+		found := slices.Grow([]backend.Consumer(nil), len(slots[slot])+len(deliveries[slot]))
+		for _, c := range slots[slot] {
+			found = append(found, c.at(now))
+		}
 		slices.SortFunc(found, func(a, b backend.Consumer) int {
 			switch {
 			case a.Sends == b.Sends:

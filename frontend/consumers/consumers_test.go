@@ -103,3 +103,23 @@ func TestTheTableIsBoundedWhateverConnects(t *testing.T) {
 	require.True(t, first.Matches(7, 0, ""), "it is heard again and again")
 	require.Len(t, table.Reports()[0].Found, backend.ConsumersMax)
 }
+
+func TestManyQuietConsumersAreReportedLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &slots{}
+		table := New(nodetest.RealHost(t), to)
+		for queue := range uint64(quietConsumersMin) {
+			table.Find(ID{Queue: queue}, 0, "")
+		}
+		reportsWithin := func(intervals time.Duration) int {
+			before := len(to.reports())
+			time.Sleep(intervals * backend.ConsumersInterval)
+			return len(to.reports()) - before
+		}
+		time.Sleep(2*lately + time.Second)
+		require.Equal(t, 3, reportsWithin(12))
+		require.Less(t, (quietSkipsMax+1)*backend.ConsumersInterval, backend.ConsumersKeep)
+		table.Find(ID{}, 0, "").Receive(1, false, time.Now())
+		require.Equal(t, 12, reportsWithin(12))
+	})
+}
