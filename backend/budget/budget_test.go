@@ -83,7 +83,7 @@ func TestPartitionsAndConsumerGroupsCountTogether(t *testing.T) {
 	report(first, holdings)
 	report(second, holdings)
 	require.False(t, h.Plan().add.share(1).Fits(1))
-	require.Equal(t, []queue.Holding{{Queue: 1, Name: "log", Memory: 94 * mib}}, h.Plan().table.largest(InMemory, 3))
+	require.Equal(t, []queue.Holding{{Queue: 1, Name: "log", Memory: 94 * mib}}, h.table.largest(InMemory, 3))
 	require.Equal(t, []queue.Holding{{Queue: 2, Name: "reader", Memory: 94 * mib}}, h.Largest(InMemory, 3))
 	second.Close()
 	report(second, holdings)

@@ -17,9 +17,10 @@
 //
 // # Shares
 //
-// Waiting messages get [WaitingBytes] of memory, whatever the host's limit is, and the rest of them wait on disk. That
-// rule never rejects a send or stops a reload. The limit is for data that cannot leave memory, such as deduplication
-// IDs and messages in flight.
+// Waiting messages get [WaitingBytes] of memory, whatever the host's limit is, and the rest of them wait on disk.
+// Each queue gets a share of it, and so does each slot, whose idle queues go to disk first. These rules never reject a
+// send or stop a reload. The limit is for data that cannot leave memory, such as deduplication IDs and messages in
+// flight.
 //
 // As the host fills, it forms a pool that is a multiple of the free space. It divides the pool fairly among the
 // accounts, and each account's share among its queues. A queue above its share must not grow. So one queue alone can
@@ -38,6 +39,7 @@
 //	limits.go      how much? All thresholds and allowances
 //	policy.go      which pools are there, and how large are they?
 //	table.go       what is a queue's share of a pool?
+//	sizes.go       how is a share found without visiting all queues?
 //	admit.go       which commands obey a limit (Kind.Rules), and may a queue add messages (Plan.Admit)?
 //	keep.go        may a partition keep or reload messages (Plan.Keep, Plan.MaySearch, Turns.MayReload)?
 //	host.go        what do the replicas of this host hold?

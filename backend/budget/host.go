@@ -8,8 +8,8 @@ import (
 )
 
 // Each replica on a host reports its size through a Source. The Host adds these reports to the measurements of the disk
-// and the reports of other hosts, and lets Decide compute a Plan. That visits every partition, so the plan is cached
-// until the facts have changed enough to matter.
+// and the reports of other hosts, and lets Decide compute a Plan. The plan is cached until the facts have changed
+// enough to matter.
 
 // The plan is recomputed when the queues have changed by 1/stepParts of the memory limit, or by stepBytesMax if that is
 // less. This amount is a step.
@@ -31,12 +31,14 @@ type Host struct {
 	unwritten atomic.Int64
 	plan      atomic.Pointer[Plan] // nil if it is outdated; written under mu
 	arrivals  arrivals
+	table     *table
 
 	mu       sync.Mutex // guards the fields below, and those of the sources
 	sources  map[*Source]struct{}
 	peers    map[string]Report
 	headroom int64 // the latest measurement of the disk; see Facts.Headroom
 	stored   int64 // the bytes that all sources have on disk
+	waiting  int64 // the memory of the waiting messages of all sources
 	measured int64 // the value of stored when the disk was last measured
 	drift    int64 // by how many bytes the sources have changed since the plan was made
 }
@@ -47,6 +49,7 @@ func New(limit int64) *Host {
 		ownLimit: limit,
 		sources:  map[*Source]struct{}{},
 		headroom: Unlimited,
+		table:    newTable(),
 		arrivals: arrivals{queues: map[uint64]int64{}, reservations: map[queue.PartitionID]reservation{}},
 	}
 	h.limit.Store(limit)
@@ -99,7 +102,7 @@ func (h *Host) Plan() *Plan {
 		h.plan.Store(Decide(Facts{
 			Load:      Load{Limit: h.ownLimit, Used: h.Used()},
 			Unwritten: h.Unwritten(),
-			Holdings:  h.holdings,
+			table:     h.table,
 			Stored:    h.stored,
 			Replicas:  len(h.sources),
 			Headroom:  max(0, h.headroom-growth),
@@ -107,17 +110,6 @@ func (h *Host) Plan() *Plan {
 		}))
 	}
 	return h.plan.Load()
-}
-
-// holdings yields the partitions of all sources. The caller holds mu.
-func (h *Host) holdings(yield func(*queue.Holding) bool) {
-	for s := range h.sources {
-		for i := range s.holdings {
-			if !yield(&s.holdings[i]) {
-				return
-			}
-		}
-	}
 }
 
 // SetPeers replaces the reports of the other hosts, by host ID. The caller must not change the map afterwards.
@@ -155,15 +147,7 @@ func (h *Host) Stored() int64 {
 // Largest returns the n queues that hold the most of a resource, the largest first. It is for operators. So unlike the
 // plan, it lists the consumer groups of a message log separately: purging the log would not free their space.
 func (h *Host) Largest(r Resource, n int) []queue.Holding {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	t := table{}
-	for p := range h.holdings {
-		separate := *p
-		separate.Log = 0 // do not count it towards its log
-		t.add(&separate)
-	}
-	return t.largest(r, n)
+	return h.table.largestBy(r, n, func(h *holder) *amounts { return &h.own })
 }
 
 // thresholds says which of the policy's thresholds a load has passed. The plan is recomputed whenever that changes.
@@ -184,25 +168,43 @@ type Source struct {
 	host         *Host
 	used, stored int64
 	unwritten    int64
-	holdings     []queue.Holding
+	waiting      int64
+	holdings     map[queue.PartitionID]*queue.Holding
 }
 
 // NewSource adds a source that holds nothing yet. The caller must close it when its replica stops.
 func (h *Host) NewSource() *Source {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := &Source{host: h}
+	s := &Source{host: h, holdings: map[queue.PartitionID]*queue.Holding{}}
 	h.sources[s] = struct{}{}
 	return s
 }
 
-// Report replaces the source's previous report. used is its total memory, and holdings has the sizes of its partitions.
-// Report copies holdings, so the caller may reuse the slice.
+// Report replaces the source's previous report. used is its total memory, and holdings has the sizes of all its
+// partitions. Report copies holdings, so the caller may reuse the slice.
 func (s *Source) Report(used int64, holdings []queue.Holding) {
-	var stored int64
-	for i := range holdings {
-		stored += holdings[i].Stored
-	}
+	s.ReportChanges(used, func(report func(queue.PartitionID, *queue.Holding)) {
+		listed := make(map[queue.PartitionID]bool, len(holdings))
+		for _, holding := range holdings {
+			id := queue.PartitionID{Queue: holding.Queue}
+			for listed[id] { // the partitions of a queue are numbered as they come
+				id.Partition++
+			}
+			listed[id] = true
+			report(id, &holding)
+		}
+		for id := range s.holdings {
+			if !listed[id] {
+				report(id, nil)
+			}
+		}
+	})
+}
+
+// ReportChanges is like Report, for only the partitions that have changed. changes must call report for each of them,
+// with nil if it is gone, and must not change a holding afterwards. It must not call the Host.
+func (s *Source) ReportChanges(used int64, changes func(report func(queue.PartitionID, *queue.Holding))) {
 	h := s.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -210,18 +212,57 @@ func (s *Source) Report(used int64, holdings []queue.Holding) {
 		return
 	}
 
+	storedBefore := s.stored
+	changes(s.setHolding)
 	usedChange := used - s.used
-	storedChange := stored - s.stored
+	storedChange := s.stored - storedBefore
 	h.used.Add(usedChange)
-	h.stored += storedChange
 	h.drift += max(usedChange, -usedChange, storedChange, -storedChange) // the larger absolute change
 	s.used = used
-	s.stored = stored
-	s.holdings = append(s.holdings[:0], holdings...)
 
 	if p := h.plan.Load(); p != nil && (h.drift >= h.Step() || p.thresholds() != h.Load().thresholds()) {
 		h.plan.Store(nil)
 	}
+}
+
+// setHolding replaces the holding of a partition, or removes it if after is nil. The caller holds Host.mu.
+func (s *Source) setHolding(id queue.PartitionID, after *queue.Holding) {
+	before := s.holdings[id]
+	if before != nil && after != nil && *before == *after {
+		return
+	}
+	s.host.table.replace(before, after)
+	var storedChange int64
+	if before != nil {
+		storedChange -= before.Stored
+		delete(s.holdings, id)
+	}
+	if after != nil {
+		storedChange += after.Stored
+		s.holdings[id] = after
+	}
+	s.stored += storedChange
+	s.host.stored += storedChange
+}
+
+// ReportWaiting reports how much memory the source could free by moving waiting messages to disk, and returns how much
+// of it the source may keep. That is a fair share of WaitingBytes, or Unlimited while all sources together fit.
+func (s *Source) ReportWaiting(bytes int64) (share int64) {
+	h := s.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, open := h.sources[s]; open {
+		h.waiting += bytes - s.waiting
+		s.waiting = bytes
+	}
+	if h.waiting <= WaitingBytes {
+		return Unlimited
+	}
+	sizes := make([]int64, 0, len(h.sources))
+	for source := range h.sources {
+		sizes = append(sizes, source.waiting)
+	}
+	return FairShare(sizes, WaitingBytes)
 }
 
 // ReportUnwritten reports how many bytes of the source's spilled messages wait to be written to disk.
@@ -243,9 +284,12 @@ func (s *Source) Close() {
 	delete(h.sources, s)
 	h.used.Add(-s.used)
 	h.unwritten.Add(-s.unwritten)
-	h.stored -= s.stored
+	h.waiting -= s.waiting
+	for id := range s.holdings {
+		s.setHolding(id, nil)
+	}
 	s.used = 0
-	s.stored = 0
+	s.waiting = 0
 	s.unwritten = 0
 	h.plan.Store(nil)
 }

@@ -98,6 +98,14 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 	return Keep{}, true
 }
 
+// UnlimitedBytes returns an amount of resident memory up to which Keep limits no partition.
+func (p *Plan) UnlimitedBytes() int64 {
+	if p.Short() || p.PeerIsFull() {
+		return 0
+	}
+	return waitingBytesMin
+}
+
 // keepWithSpareMemory is Keep for a partition that only its share of WaitingBytes limits.
 func (p *Plan) keepWithSpareMemory(part Partition) (keep Keep, limited bool) {
 	share := max(p.waiting.perPartition(part.ID.Queue), waitingBytesMin)

@@ -54,7 +54,8 @@ const (
 	// messages wait on disk. It is enough for a steady flow to need no disk reads. And it keeps snapshots small, and so
 	// the Raft log and restarts short.
 	WaitingBytes = 16 << 20
-	// A partition may always keep waitingBytesMin of waiting messages, because less is not worth spilling to disk.
+	// A partition's share is at least waitingBytesMin, because less is not worth spilling while it is in use. If such
+	// amounts add up to more than WaitingBytes, the slots move idle partitions to disk (Source.ReportWaiting).
 	waitingBytesMin = 64 << 10
 	// A partition with consumers may keep flowingBytesMin, so that a steady flow stays in memory beside thousands of
 	// backlogs.

@@ -1,11 +1,5 @@
 package budget
 
-import (
-	"iter"
-
-	"chasqui/backend/queue"
-)
-
 // This file turns the facts about a host into a plan. As the host fills, Decide forms pools of memory and disk space,
 // and gives each queue a fair share of each pool. There are separate pools for keeping messages in memory, for
 // draining a backlog from disk, and for adding new messages; limits.go has their thresholds. admit.go and keep.go apply
@@ -56,8 +50,8 @@ type Facts struct {
 	Load
 	// Unwritten is the part of Used that belongs to spilled messages which wait to be written to disk.
 	Unwritten int64
-	// Holdings has the sizes of the partitions of all replicas on the host.
-	Holdings iter.Seq[*queue.Holding]
+	// table has the sizes of the queues of all replicas on the host.
+	table *table
 	// Stored is the sum of their bytes on disk.
 	Stored int64
 	// Replicas is the number of replicas on the host.
@@ -90,13 +84,13 @@ func (s Share) Fits(bytes int64) bool { return s.Held+bytes <= s.Max }
 
 func (s Share) near() bool { return s.Held > s.Max/100*nearPercent }
 
-// Plan says what the queues of a host may do. It is immutable, and so safe for concurrent use.
+// Plan says what the queues of a host may do. It is safe for concurrent use. Its pools are fixed, but the sizes of
+// the queues are always the latest that the replicas have reported.
 type Plan struct {
 	// Load has this host's memory in use, and the lowest limit of the host and its peers.
 	Load
-	facts   Facts // without Holdings
+	facts   Facts
 	windows int64 // the part of Used that FIFO windows (keep.go) hold within their shares
-	table   table // what each queue holds; nil if no pool had to be divided
 
 	// Each division has the shares of one pool. It is nil while there is so much space that it limits no queue.
 	waiting *division // WaitingBytes, for waiting messages in memory
@@ -107,18 +101,10 @@ type Plan struct {
 	disk    *division // disk space for new messages
 }
 
-// Decide returns the plan for a host. It iterates over f.Holdings only if some pool must be divided, and does not
-// retain the iterator.
+// Decide returns the plan for a host. While memory is not short, its cost hardly depends on the number of queues.
 func Decide(f Facts) *Plan {
 	p := &Plan{Load: Load{Limit: lowestLimit(f.Limit, f.Peers), Used: f.Used}, facts: f}
-	p.facts.Holdings = nil
-
-	divide := func(r Resource, bytes int64) *division {
-		if p.table == nil {
-			p.table = newTable(f.Holdings)
-		}
-		return p.table.divide(r, bytes)
-	}
+	divide := f.table.divide
 	// divideMemory divides the pool of a use. exempt is memory in use that counts as free.
 	divideMemory := func(u use, r Resource, exempt int64) *division {
 		if !p.Above(u.percent) {
@@ -135,7 +121,7 @@ func Decide(f Facts) *Plan {
 	}
 	if p.Short() {
 		p.search = divide(forWindow, min(p.Limit/searchParts, draining.overdraft(p.Limit)))
-		p.windows = p.table.grantWindows(p.search)
+		p.windows = f.table.grantWindows(p.search)
 	}
 	p.keep = divideMemory(keeping, InMemory, 0)
 	p.drain = divideMemory(draining, InMemory, 0)
@@ -171,14 +157,14 @@ func (p *Plan) Report(n int) Report {
 		r.Load = Load{Limit: own.Limit, Used: max(0, own.Used-p.facts.Unwritten)}
 	}
 	if r.exceedsLimitBy(0) {
-		for _, h := range p.table.largest(InMemory, n) {
+		for _, h := range p.facts.table.largest(InMemory, n) {
 			if !p.add.share(h.Queue).Fits(0) {
 				r.Full[h.Queue] = h.Memory
 			}
 		}
 	}
 	if p.disk != nil {
-		for _, h := range p.table.largest(OnDisk, n) {
+		for _, h := range p.facts.table.largest(OnDisk, n) {
 			if share := p.disk.share(h.Queue); share.near() {
 				r.Near[h.Queue] = share
 			}

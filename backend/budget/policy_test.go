@@ -55,14 +55,9 @@ func (m *model) fill(t *rapid.T, percent int64) {
 }
 
 func (m *model) decide() *Plan {
-	f := Facts{Load: Load{Limit: m.limit}, Peers: m.peers, Holdings: func(yield func(*queue.Holding) bool) {
-		for i := range m.queues {
-			if !yield(&m.queues[i]) {
-				return
-			}
-		}
-	}}
+	f := Facts{Load: Load{Limit: m.limit}, Peers: m.peers, table: newTable()}
 	for _, q := range m.queues {
+		f.table.replace(nil, &q)
 		f.Used, f.Stored = f.Used+q.Memory, f.Stored+q.Stored
 	}
 	f.Headroom = max(0, m.disk-f.Stored)
@@ -316,12 +311,12 @@ func TestASickFollowerCausesNoRefusal(t *testing.T) {
 
 func TestWhatAPartitionKeepsOnAnEmptyHost(t *testing.T) {
 	kept := func(queues int, part Partition) int64 {
-		var holdings []*queue.Holding
+		holdings := newTable()
 		for i := range queues {
-			holdings = append(holdings, &queue.Holding{Queue: uint64(i + 1), Memory: part.Resident})
+			holdings.replace(nil, &queue.Holding{Queue: uint64(i + 1), Memory: part.Resident})
 		}
 		load := Load{Limit: 8 << 30, Used: int64(queues) * part.Resident}
-		plan := Decide(Facts{Load: load, Holdings: slices.Values(holdings)})
+		plan := Decide(Facts{Load: load, table: holdings})
 		part.ID.Queue, part.SegmentMessages = 1, queue.SegmentMessagesMax
 		keep, _ := plan.Keep(part)
 		return min(keep.Bytes, part.Resident)

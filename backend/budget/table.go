@@ -2,9 +2,8 @@ package budget
 
 import (
 	"cmp"
-	"iter"
-	"maps"
 	"slices"
+	"sync"
 
 	"chasqui/backend/queue"
 )
@@ -27,6 +26,8 @@ const (
 	forWindow
 	// outsideWindow is all memory of a queue except its window.
 	outsideWindow
+
+	resourceCount
 )
 
 // Of returns how many bytes of the resource h holds.
@@ -45,133 +46,238 @@ func (r Resource) Of(h *queue.Holding) int64 {
 	return held[r]
 }
 
-// table says how much each queue of a host held at one moment, by queue ID.
+// table says how much each queue of a host holds. It is updated whenever a replica reports a partition, so that no plan
+// has to visit all queues. It is safe for concurrent use.
+type table struct {
+	mu       sync.Mutex // guards the fields below
+	queues   map[uint64]*holder
+	accounts map[string]*queueSizes
+	// accountSizes has, for each resource, how much each account holds.
+	accountSizes [resourceCount]*sizeTree
+	// windowed has the queues with a FIFO window.
+	windowed map[uint64]*holder
+}
+
+// queueSizes has, for each resource, how much each queue of an account holds.
+type queueSizes [resourceCount]*sizeTree
+
+// holder is what the table knows of a queue.
 //
-// The consumer groups of a message log are queues too, but only sends to the log make them grow. So they count towards
-// the log: their IDs map to the log's holder. To visit each holder once, take only the keys that equal holder.Queue.
-type table map[uint64]*holder
-
-// holder is the sum over the partitions of a queue.
+// The consumer groups of a message log are queues too, but only sends to the log make them grow. So they are charged to
+// the log.
 type holder struct {
-	queue.Holding
-	partitions int64
+	account, name string
+	// chargedTo is the ID of the queue's log, or else its own ID.
+	chargedTo uint64
+	// own is the sum over the queue's partitions, and charged the sum over those that are charged to it.
+	own, charged amounts
+	// windowMax is the queue's share of the pool for windows, as of the latest grantWindows.
+	windowMax int64
 }
 
-func newTable(holdings iter.Seq[*queue.Holding]) table {
-	t := table{}
-	for p := range holdings {
-		t.add(p)
-	}
-	return t
+// amounts are sums over partitions. locked and deleted count the partitions for which these fields of Holding are true.
+type amounts struct {
+	memory, stored, window      int64
+	partitions, locked, deleted int32
 }
 
-// add adds a partition to the holder of its queue.
-func (t table) add(p *queue.Holding) {
-	id := p.Queue
-	if p.Log != 0 { // the queue is a consumer group
-		id = p.Log
+// add adds a partition if sign is 1, and subtracts it if sign is -1.
+func (a *amounts) add(p *queue.Holding, sign int32) {
+	a.memory += int64(sign) * p.Memory
+	a.stored += int64(sign) * p.Stored
+	a.window += int64(sign) * p.Window
+	a.partitions += sign
+	if p.Locked {
+		a.locked += sign
 	}
-	h := t[id]
-	if h == nil {
-		h = &holder{Holding: queue.Holding{Queue: id}}
-		t[id] = h
+	if p.Deleted {
+		a.deleted += sign
 	}
-	if p.Queue == id {
+}
+
+// holding returns either h.own or h.charged as a Holding of the queue with the given ID.
+func (h *holder) holding(id uint64, a *amounts) queue.Holding {
+	return queue.Holding{
+		Queue: id, Account: h.account, Name: h.name, Deleted: h.own.deleted > 0,
+		Memory: a.memory, Stored: a.stored, Window: a.window, Locked: a.locked > 0,
+	}
+}
+
+// held returns how much of each resource is charged to the queue. The part of its window that exceeds windowMax counts
+// as outsideWindow.
+func (h *holder) held() (held [resourceCount]int64) {
+	charged := h.holding(0, &h.charged)
+	held[InMemory] = InMemory.Of(&charged)
+	held[OnDisk] = OnDisk.Of(&charged)
+	held[forWindow] = forWindow.Of(&charged)
+	charged.Window = min(charged.Window, h.windowMax)
+	held[outsideWindow] = outsideWindow.Of(&charged)
+	return held
+}
+
+func newTable() *table {
+	return &table{queues: map[uint64]*holder{}, accounts: map[string]*queueSizes{}, windowed: map[uint64]*holder{}}
+}
+
+// replace replaces the holding of a partition. before is nil if the partition is new, and after is nil if it is gone.
+func (t *table) replace(before, after *queue.Holding) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if after != nil { // first, so that the queue stays in the table
+		t.add(after, 1)
+	}
+	if before != nil {
+		t.add(before, -1)
+	}
+}
+
+// add adds a partition if sign is 1, and subtracts it if sign is -1. The caller holds mu.
+func (t *table) add(p *queue.Holding, sign int32) {
+	chargedTo := cmp.Or(p.Log, p.Queue)
+	t.change(p.Queue, func(h *holder) {
 		// Some partitions may not know their queue's name, and have "". With max, the order of the calls does not matter.
-		h.Account = max(h.Account, p.Account)
-		h.Name = max(h.Name, p.Name)
-		h.Deleted = h.Deleted || p.Deleted
-	} else {
-		t[p.Queue] = h
-	}
-	h.Memory += p.Memory
-	h.Stored += p.Stored
-	h.Window += p.Window
-	h.Locked = h.Locked || p.Locked
-	h.partitions++
+		h.account = max(h.account, p.Account)
+		h.name = max(h.name, p.Name)
+		h.chargedTo = chargedTo
+		h.own.add(p, sign)
+	})
+	t.change(chargedTo, func(h *holder) { h.charged.add(p, sign) })
 }
 
-// holders returns the queues that hold some of a resource, in any order.
-func (t table) holders(r Resource) (found []queue.Holding) {
-	for id, h := range t {
-		if id == h.Queue && r.Of(&h.Holding) > 0 {
-			found = append(found, h.Holding)
+// change lets edit change the holder of a queue, and updates the rest of the table. The caller holds mu.
+func (t *table) change(id uint64, edit func(*holder)) {
+	h := t.queues[id]
+	if h == nil {
+		h = &holder{chargedTo: id}
+		t.queues[id] = h
+	}
+	var nothing [resourceCount]int64
+	account, before := h.account, h.held()
+	edit(h)
+	if h.account != account {
+		t.resize(account, before, nothing)
+		before = nothing
+	}
+	t.resize(h.account, before, h.held())
+
+	if h.charged.window > 0 {
+		t.windowed[id] = h
+	} else {
+		delete(t.windowed, id)
+	}
+	if h.own.partitions == 0 && h.charged.partitions == 0 {
+		delete(t.queues, id)
+	}
+}
+
+// resize records that a queue of an account has changed its sizes. The caller holds mu.
+func (t *table) resize(account string, before, after [resourceCount]int64) {
+	if before == after {
+		return
+	}
+	sizes := t.accounts[account]
+	if sizes == nil {
+		sizes = &queueSizes{}
+		t.accounts[account] = sizes
+	}
+	for r := range resourceCount {
+		if before[r] != after[r] {
+			sumBefore := sizes[r].sum()
+			sizes[r] = sizes[r].replace(before[r], after[r])
+			t.accountSizes[r] = t.accountSizes[r].replace(sumBefore, sizes[r].sum())
+		}
+	}
+	if *sizes == (queueSizes{}) {
+		delete(t.accounts, account)
+	}
+}
+
+// largest returns the n queues to which the most of a resource is charged, the largest first. It visits all queues, and
+// is needed only during a shortage.
+func (t *table) largest(r Resource, n int) []queue.Holding {
+	return t.largestBy(r, n, func(h *holder) *amounts { return &h.charged })
+}
+
+// largestBy is like largest, for the amounts that amountsOf selects.
+func (t *table) largestBy(r Resource, n int, amountsOf func(*holder) *amounts) (found []queue.Holding) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, h := range t.queues {
+		holding := h.holding(id, amountsOf(h))
+		if r.Of(&holding) == 0 {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(found, holding, func(a, b queue.Holding) int {
+			return cmp.Or(cmp.Compare(r.Of(&b), r.Of(&a)), cmp.Compare(a.Queue, b.Queue))
+		})
+		if at < n {
+			found = slices.Insert(found[:min(len(found), n-1)], at, holding)
 		}
 	}
 	return found
 }
 
-// largest returns the n queues that hold the most of a resource, the largest first.
-func (t table) largest(r Resource, n int) []queue.Holding {
-	found := t.holders(r)
-	slices.SortFunc(found, func(a, b queue.Holding) int {
-		return cmp.Or(cmp.Compare(r.Of(&b), r.Of(&a)), cmp.Compare(a.Queue, b.Queue))
-	})
-	return found[:min(n, len(found))]
-}
-
 // division has the shares of one pool. A nil division limits nothing.
 type division struct {
-	table    table
+	table    *table
 	resource Resource
-	// accountShare is how much each account may hold.
+	// accountShare is how much each account may hold. Its queues divide that by their current sizes.
 	accountShare int64
-	// queueShares says, for each account that holds any of the resource, how much each of its queues may hold.
-	queueShares map[string]int64
 }
 
-// share returns a queue's share. A queue that was created after the table gets the share of a whole account.
+// divide divides a pool of the given size among the queues.
+func (t *table) divide(r Resource, bytes int64) *division {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return &division{table: t, resource: r, accountShare: t.accountSizes[r].fairShare(bytes)}
+}
+
+// share returns a queue's share. A queue that no replica has reported yet gets the share of a whole account.
 func (d *division) share(queueID uint64) Share {
-	if d == nil {
-		return Share{Max: Unlimited}
-	}
-	share := Share{Max: d.accountShare}
-	if h := d.table[queueID]; h != nil {
-		share.Held = d.resource.Of(&h.Holding)
-		if most, holds := d.queueShares[h.Account]; holds {
-			share.Max = most
-		}
-	}
+	share, _ := d.shareAndPartitions(queueID)
 	return share
 }
 
 // perPartition returns a queue's share, divided by the number of its partitions on this host.
 func (d *division) perPartition(queueID uint64) int64 {
-	most := d.share(queueID).Max
-	if d != nil && d.table[queueID] != nil {
-		most /= d.table[queueID].partitions
-	}
-	return most
+	share, partitions := d.shareAndPartitions(queueID)
+	return share.Max / partitions
 }
 
-// divide divides a pool of the given size among the queues.
-func (t table) divide(r Resource, bytes int64) *division {
-	queueSizes := map[string][]int64{} // by account
-	accountSizes := map[string]int64{}
-	for _, h := range t.holders(r) {
-		queueSizes[h.Account] = append(queueSizes[h.Account], r.Of(&h))
-		accountSizes[h.Account] += r.Of(&h)
+func (d *division) shareAndPartitions(queueID uint64) (share Share, partitions int64) {
+	if d == nil {
+		return Share{Max: Unlimited}, 1
 	}
-	d := &division{
-		table:        t,
-		resource:     r,
-		accountShare: FairShare(slices.Collect(maps.Values(accountSizes)), bytes),
-		queueShares:  map[string]int64{},
+	d.table.mu.Lock()
+	defer d.table.mu.Unlock()
+	h := d.table.queues[queueID]
+	if h == nil {
+		return Share{Max: d.accountShare}, 1
 	}
-	for account, sizes := range queueSizes {
-		d.queueShares[account] = FairShare(sizes, d.accountShare)
-	}
-	return d
+	h = d.table.queues[h.chargedTo]
+	return Share{Held: h.held()[d.resource], Max: d.queueShare(h.account)}, int64(h.charged.partitions)
 }
 
-// grantWindows lowers each queue's Window in the table to at most its share, and returns the sum of the results. The
-// excess then counts as outsideWindow.
-func (t table) grantWindows(shares *division) (granted int64) {
-	for id, h := range t {
-		if id == h.Queue {
-			h.Window = min(h.Window, shares.share(id).Max)
-			granted += h.Window
+// queueShare returns how much each queue of an account may hold. The caller holds the table's mu.
+func (d *division) queueShare(account string) int64 {
+	sizes := d.table.accounts[account]
+	if sizes == nil {
+		return d.accountShare
+	}
+	return sizes[d.resource].fairShare(d.accountShare)
+}
+
+// grantWindows sets the windowMax of each queue with a window to its share, and returns the sum of the windows within
+// their shares.
+func (t *table) grantWindows(shares *division) (granted int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, h := range t.windowed {
+		share := shares.queueShare(h.account)
+		if share != h.windowMax {
+			t.change(id, func(h *holder) { h.windowMax = share })
 		}
+		granted += min(h.charged.window, share)
 	}
 	return granted
 }

@@ -108,11 +108,11 @@ func (s *State) HasAttempt(id PartitionID, attemptID string) bool {
 // attemptTable holds the attempts of the last AttemptMs.
 type attemptTable struct {
 	entries *sorted.Set[attempt] // sorted by receivedMs, and then by ID
-	times   map[string]int64     // maps an attempt's ID to its receivedMs, which is needed to find it in entries
+	times   map[string]int64     // maps an attempt's ID to its key in entries, receivedMs; nil while there are none
 }
 
 func newAttemptTable() attemptTable {
-	return attemptTable{entries: sorted.New(compareAttempts), times: map[string]int64{}}
+	return attemptTable{entries: sorted.New(compareAttempts)}
 }
 
 func (t *attemptTable) find(id string) (attempt, bool) {
@@ -133,6 +133,9 @@ func (t *attemptTable) has(id string) bool {
 }
 
 func (t *attemptTable) add(a attempt) {
+	if t.times == nil {
+		t.times = map[string]int64{}
+	}
 	t.entries.ReplaceOrInsert(a)
 	t.times[a.id] = a.receivedMs
 }
@@ -140,6 +143,9 @@ func (t *attemptTable) add(a attempt) {
 func (t *attemptTable) remove(a attempt) {
 	t.entries.Delete(a)
 	delete(t.times, a.id)
+	if len(t.times) == 0 { // a Go map never shrinks
+		t.times = nil
+	}
 }
 
 // expire removes the attempts that are at least AttemptMs old.

@@ -82,6 +82,7 @@
 //	drop.go          deleting and restoring a partition
 //	reads.go         read-only queries, for example for long polls
 //	lookahead.go     how these queries see a later time
+//	summary.go       how background tasks find their work without visiting all partitions
 //	tiers.go         operations that cover the messages in memory and on disk
 //	entrymemory.go   how bodies share the buffers of Raft entries
 //	check.go         validation of commands
@@ -127,6 +128,7 @@
 //	spill_evict.go        moving only bodies to disk
 //	spill_body.go         references to such bodies
 //	spill_plan.go         choosing what to spill or evict
+//	spill_idle.go         choosing idle partitions, when many small backlogs add up
 //	spill_reload.go       choosing what to reload
 //	spill_store.go        handing segments to the disk
 //	spill_giveup.go       discarding a damaged segment

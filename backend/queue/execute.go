@@ -59,6 +59,7 @@ func (s *State) prepare(p *partition, c *Command) {
 
 // advance brings a partition to the time and the level (protocol version) of its slot.
 func (s *State) advance(p *partition) {
+	s.markChanged(p.id)
 	s.copyLevelTo(p)
 	p.advance(s.nowMs)
 }
@@ -100,6 +101,7 @@ func (p *partition) rejectCode(c *Command) Code {
 // trackWork records the background work that a command has left in partition id, so that the slot finds it without
 // scanning all partitions: recurring messages, segments to write to disk, and moves to other queues.
 func (s *State) trackWork(id PartitionID) {
+	s.markChanged(id)
 	p := s.partitions[id]
 	if p != nil && len(p.schedules) > 0 {
 		s.partitionsWithSchedules[id] = struct{}{}

@@ -102,6 +102,7 @@ func (s *State) gaps(yield func(*timeGap) bool) {
 // the two jumps are kept longer than necessary. The jump does not count toward the restore windows of deleted queues
 // either, whether or not the clock confirms it.
 func (s *State) openGap(c *Command) *Result {
+	s.markAllChanged()
 	for g := range s.gaps {
 		*g = timeGap{endMs: s.nowMs, lengthMs: min(g.lengthMs+c.Gap.LengthMs, gapMsMax)}
 	}
@@ -115,6 +116,7 @@ func (s *State) openGap(c *Command) *Result {
 
 // shortenGap handles KindShortenGap.
 func (s *State) shortenGap(c *Command) *Result {
+	s.markAllChanged()
 	for g := range s.gaps {
 		*g = g.shortened(c.Gap.LengthMs, s.nowMs)
 	}
@@ -123,6 +125,9 @@ func (s *State) shortenGap(c *Command) *Result {
 
 // HasGapLongerThan reports whether a gap whose grace period is over at nowMs is longer than lengthMs.
 func (s *State) HasGapLongerThan(lengthMs, nowMs int64) bool {
+	if s.gap == (timeGap{}) && len(s.migrants) == 0 && s.firstKey(withGap) == notListed {
+		return false
+	}
 	for g := range s.gaps {
 		if g.shortened(lengthMs, nowMs) != *g {
 			return true

@@ -50,7 +50,47 @@ func (m *State) checkIndexes() (work int, err error) {
 		}
 		keys += 1 + open.results.Len()
 	}
-	return work + keys/keysPerWork, m.memory.checkUse(usedOf)
+	return work + keys/keysPerWork, cmp.Or(m.memory.checkUse(usedOf), m.checkSummaries())
+}
+
+// checkSummaries finds the partitions that have changed without markChanged, and checks the sums and the worklists.
+func (m *State) checkSummaries() error {
+	all := m.summarized()
+	var sum sizes
+	var members [worklistCount]int
+	for id, p := range m.partitions {
+		got, want := all.byID[id], m.summaryOf(p)
+		if got == nil {
+			return fmt.Errorf("partition %v has no summary", id)
+		}
+		if got.keys[byLastCommand] == notListed && want.waiting > 0 { // PlanIdleSpills has given up on it
+			want.waiting, want.keys[byLastCommand] = 0, notListed
+			want.keys[byExpiry] = min(want.keys[byExpiry], got.keys[byExpiry])
+		}
+		if err := selfcheck.Same("summary", *got, want); err != nil {
+			return fmt.Errorf("partition %v: %w", id, err)
+		}
+		sum.add(&want.sizes, 1)
+		for list, key := range want.keys {
+			if key == notListed {
+				continue
+			}
+			members[list]++
+			if !all.lists[list].Has(listEntry{key: key, id: id}) {
+				return fmt.Errorf("partition %v is missing in worklist %d", id, list)
+			}
+		}
+	}
+	var lengths [worklistCount]int
+	for list := range lengths {
+		lengths[list] = all.lists[list].Len()
+	}
+	return cmp.Or(
+		selfcheck.Same("summaries", len(all.byID), len(m.partitions)),
+		selfcheck.Same("sum of the summaries", all.sum, sum),
+		selfcheck.Same("lengths of the worklists", lengths, members),
+		selfcheck.Same("digest of the segments", m.SegmentsDigest(), m.segmentLists().digest()),
+	)
 }
 
 // checkIndexes builds the indexes anew, as Restore does, and compares them.

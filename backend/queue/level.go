@@ -25,6 +25,7 @@ func (s *State) SetLevel(level int) {
 	}
 	s.level = level
 	s.old = old
+	s.markAllChanged()
 	for _, p := range s.partitions {
 		s.copyLevelTo(p) // for reads before the partition's next command
 	}

@@ -63,6 +63,7 @@ func (s *State) undeleteLog(p *partition) {
 	owner := s.partitions[p.log.id]
 	if owner != nil && owner.softDeleted() && owner.settings.Version < p.settings.Version {
 		owner.dropAtMs = 0
+		s.markChanged(owner.id)
 	}
 }
 
@@ -78,6 +79,9 @@ func (s *State) detachFromLog(p *partition) {
 		l.closedEnd = l.end() // so that the offsets of the other readers stay valid
 		l.segments = newSegmentList(SegmentMessagesMax, noHorizon)
 		l.recent = nil
+		for _, reader := range l.readers {
+			s.markChanged(reader)
+		}
 	}
 	if len(l.readers) == 0 {
 		delete(s.logs, l.id)

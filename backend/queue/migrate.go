@@ -290,8 +290,7 @@ func (s *State) detachUnit(unit PartitionID, migrating *migrant) {
 	for _, id := range s.UnitMembers(unit) {
 		migrating.partitions = append(migrating.partitions, s.partitions[id])
 		delete(s.partitions, id)
-		delete(s.partitionsWithMoves, id)
-		delete(s.partitionsWithSchedules, id)
+		s.trackWork(id)
 	}
 	migrating.log = s.logs[unit]
 	delete(s.logs, unit)

@@ -353,6 +353,7 @@ func (rs *restorer) readPartition(r *msgpack.Reader, values int) {
 		rs.log = nil
 		rs.inDelayedSegments = false
 		rs.state.partitions[id] = p
+		rs.state.markChanged(id)
 		rs.state.attachToLog(p)
 	}
 }

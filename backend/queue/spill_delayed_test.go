@@ -79,6 +79,7 @@ func TestDueSegmentsOfAllPartitionsTakeTurns(t *testing.T) {
 	second := PartitionID{Queue: 2}
 	state.partitions[second] = other.partitions[PartitionID{Queue: 1}]
 	state.partitions[second].id = second
+	state.markChanged(second)
 	due := state.dueBy(math.MaxInt64, 3)
 	require.Len(t, due, 3)
 	require.Equal(t, second, due[1].Partition)
@@ -86,6 +87,7 @@ func TestDueSegmentsOfAllPartitionsTakeTurns(t *testing.T) {
 }
 
 func (m *State) dueBy(ms int64, limit int) []PendingReload {
-	due, _ := m.DueSegments(func(PartitionID, bool) int64 { return ms }, func(PartitionID) bool { return true }, limit)
+	due, _ := m.DueSegments(DueTimes{LongMs: ms, ShortMs: ms}, func(PartitionID, bool) int64 { return ms },
+		func(PartitionID) bool { return true }, limit)
 	return due
 }

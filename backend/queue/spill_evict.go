@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"chasqui/node/msgpack"
@@ -354,19 +355,24 @@ type Repack struct {
 // also needs one if its body segments take more than sparseDivisor times the bytes in use, plus allowedWaste. Only
 // bodies of resident messages can be repacked.
 func (s *State) Repacks(allowedWaste int64) (found []Repack) {
-	for id, p := range s.partitions {
-		if p.evictedCount == 0 || p.bodySegments == nil {
-			continue
-		}
+	for p := range s.listed(byWaste, -allowedWaste-1) {
 		split := p.splitPending() && p.splitWaitsForBodies()
-		bytesOnDisk := p.bodySegments.recordBytes
-		bytesInUse := p.bodySegments.bytes
-		if split || bytesOnDisk > sparseDivisor*bytesInUse+allowedWaste {
-			found = append(found, Repack{Partition: id, Split: split, tiers: p.tiers.clone()})
-		}
+		found = append(found, Repack{Partition: p.id, Split: split, tiers: p.tiers.clone()})
 	}
 	slices.SortFunc(found, func(a, b Repack) int { return a.Partition.Compare(b.Partition) })
 	return found
+}
+
+// excessWaste returns by how much the partition's body segments exceed sparseDivisor times the bytes in use. It is 0 if
+// nothing can be repacked, and unlimited if a split waits for the bodies.
+func (p *partition) excessWaste() int64 {
+	switch {
+	case p.evictedCount == 0 || p.bodySegments == nil:
+		return 0
+	case p.splitPending() && p.splitWaitsForBodies():
+		return math.MaxInt64
+	}
+	return p.bodySegments.recordBytes - sparseDivisor*p.bodySegments.bytes
 }
 
 // Next returns the bodies for the next Inline command, from the messages with sequence numbers above afterSeq. The

@@ -1,10 +1,5 @@
 package queue
 
-import (
-	"cmp"
-	"slices"
-)
-
 // This file plans the commands with which a slot's leader frees memory. It changes no replicated state. There are two
 // ways to move data from memory into a segment (a batch on disk):
 //
@@ -36,6 +31,8 @@ type Keep struct {
 	// messages when all resident groups are locked. To free memory for it, the plan also tries to close the active segment
 	// (the one that still grows in memory).
 	SearchNeedsMemory bool
+	// KeepsHeaders is true if only bodies may leave memory, because spilled messages would be reloaded at once.
+	KeepsHeaders bool
 }
 
 // keepsNothing reports whether the partition must free as much memory as it can.
@@ -69,38 +66,50 @@ type planHints struct {
 }
 
 // PlanSpills returns one round of commands that free memory, starting with the partitions that use the most. keep
-// returns the limits of a partition, or false if it may keep everything. It visits every partition of the slot.
-func (s *State) PlanSpills(keep func(PartitionID) (Keep, bool)) []Command {
-	var plans []memoryPlan
-	for id, p := range s.partitions {
-		memory := p.residentMemory() + p.activeBytes() + p.logBytes()
-		if memory <= 0 || p.splitPending() { // a split needs all messages in memory
-			continue
-		}
-		if limits, ok := keep(id); ok {
-			plans = append(plans, memoryPlan{p: p, limits: limits, memory: memory})
-		}
-	}
-	slices.SortFunc(plans, func(a, b memoryPlan) int {
-		return cmp.Or(cmp.Compare(b.memory, a.memory), a.p.id.Compare(b.p.id))
-	})
-
-	var commands []Command
-	var written int64
-	for i := range plans {
-		if len(commands) >= planCommandsMax || written >= planBytesMax {
+// returns the limits of a partition, or false if it may keep everything. Partitions whose messages take less memory
+// than memoryMin are not visited.
+func (s *State) PlanSpills(memoryMin int64, keep func(PartitionID) (Keep, bool)) []Command {
+	var round spillRound
+	for p := range s.listed(byMemory, -memoryMin) {
+		if round.isFull() {
 			break
 		}
-		plan := &plans[i]
+		if limits, ok := keep(p.id); ok {
+			round.add(planAll(p, limits))
+		}
+	}
+	return round.commands
+}
+
+// spillRound collects the commands of one round.
+type spillRound struct {
+	commands []Command
+	written  int64
+}
+
+func (r *spillRound) isFull() bool {
+	return len(r.commands) >= planCommandsMax || r.written >= planBytesMax
+}
+
+func (r *spillRound) add(plan *memoryPlan) {
+	r.commands = append(r.commands, plan.commands...)
+	r.written += plan.written
+}
+
+// planAll plans the spills and evictions that take p towards its limits.
+func planAll(p *partition, limits Keep) *memoryPlan {
+	plan := &memoryPlan{p: p, limits: limits}
+	if !limits.KeepsHeaders {
 		plan.spillMainBacklog()
 		plan.spillDelayed()
 		plan.spillTenants()
-		plan.evict()
-		commands = append(commands, plan.commands...)
-		written += plan.written
 	}
-	return commands
+	plan.evict()
+	return plan
 }
+
+// plannedMemory returns the memory of the partition's resident messages, its active segment and its message log.
+func (p *partition) plannedMemory() int64 { return p.residentMemory() + p.activeBytes() + p.logBytes() }
 
 // activeBytes returns the size of the main backlog's active segment, which is in memory.
 func (p *partition) activeBytes() int64 {
@@ -124,7 +133,6 @@ func (p *partition) logBytes() int64 {
 type memoryPlan struct {
 	limits   Keep
 	p        *partition
-	memory   int64 // the partition's memory before the round
 	commands []Command
 	// written estimates how many bytes the commands write to disk.
 	written int64

@@ -62,7 +62,7 @@ func requireSpillingEnds(t *testing.T, keep Keep, old, fresh func(n int) Send, o
 	send(old, backlog)
 	var sizes [][]int
 	for {
-		commands := l.machine.PlanSpills(func(PartitionID) (Keep, bool) { return keep, true })
+		commands := l.machine.PlanSpills(0, func(PartitionID) (Keep, bool) { return keep, true })
 		if len(commands) == 0 {
 			break
 		}

@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // Receives see only resident messages (those in memory). A long backlog is in segments on disk (spill.go), and so is
 // the older part of a message log that a consumer group reads (log.go). The slot's leader must reload these segments
@@ -292,32 +289,32 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	return early
 }
 
+// DueTimes has one time for messages with long delays, and one for those with ordinary delays.
+type DueTimes struct{ LongMs, ShortMs int64 }
+
+// firstDueMs returns the earliest due time in a list of delayed messages, rounded down to a whole second.
+func (l *segmentList) firstDueMs() int64 { return l.first().oldestMs / 1000 * 1000 }
+
 // DueSegments returns up to limit delayed segments that the leader should reload now. The partitions take turns: the
 // result has the first segment of each partition, then the second, and so on.
 //
-// The callback dueBy returns a time for each partition, and messages that are due by that time should be resident. A
+// The callback dueBy returns a time for each partition, and messages that are due by that time should be resident. That
+// time is at most latest.ShortMs if the partition may have spilled ordinary delays, and otherwise latest.LongMs. A
 // partition is left out if the callback hasMemory returns false.
 //
 // nextShortDueMs is the earliest due time in the segments of all partitions that may have spilled ordinary delays,
 // rounded down to a whole second. It is math.MaxInt64 if there is no such partition.
-func (s *State) DueSegments(dueBy func(id PartitionID, hasShortDelays bool) int64, hasMemory func(PartitionID) bool,
-	limit int) (due []PendingReload, nextShortDueMs int64) {
-	var ids []PartitionID
-	nextShortDueMs = math.MaxInt64
-	for id, p := range s.partitions {
-		l := p.spilledDelayed
-		if l == nil {
-			continue
-		}
-		ids = append(ids, id)
-		if l.hasShortDelays {
-			nextShortDueMs = min(nextShortDueMs, l.first().oldestMs/1000*1000)
-		}
-	}
+func (s *State) DueSegments(latest DueTimes, dueBy func(id PartitionID, hasShortDelays bool) int64,
+	hasMemory func(PartitionID) bool, limit int) (due []PendingReload, nextShortDueMs int64) {
+	nextShortDueMs = s.firstKey(byShortDelay)
+	ids := slices.Concat(s.listedIDs(byLongDelay, latest.LongMs), s.listedIDs(byShortDelay, latest.ShortMs))
 	slices.SortFunc(ids, PartitionID.Compare)
 
 	var turns [][]PendingReload // turns[i] has segment i of each partition
 	for _, id := range ids {
+		if len(turns) > 0 && len(turns[0]) == limit {
+			break // the first segments of the partitions so far fill the result
+		}
 		p := s.partitions[id]
 		byMs := dueBy(id, p.spilledDelayed.hasShortDelays)
 		turn := 0

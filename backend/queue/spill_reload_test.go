@@ -54,7 +54,7 @@ func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 			}
 			limits := Keep{Messages: 20, Bytes: 2 << 20, SegmentMessages: 1}
 			keep := func(PartitionID) (Keep, bool) { return limits, true }
-			commands := l.machine.PlanSpills(keep)
+			commands := l.machine.PlanSpills(0, keep)
 			require.NotEmpty(t, commands)
 			for _, c := range commands {
 				l.apply(1, c)
@@ -66,7 +66,7 @@ func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 			}
 			require.Equal(t, resident, l.machine.partitions[id].residentBytes(), "only headers are reloaded")
 			limits.HasConsumers = true
-			for _, c := range l.machine.PlanSpills(keep) {
+			for _, c := range l.machine.PlanSpills(0, keep) {
 				require.NotEqual(t, KindSpill, c.Kind)
 			}
 		})

@@ -63,6 +63,7 @@ func (s *State) ReleaseRecords(seg *Segment) {
 	l.recordBytesInMemory -= int64(len(found.records))
 	found.records = nil
 	l.closed.ReplaceOrInsert(found)
+	s.markChanged(seg.ID.Owner())
 }
 
 // findWithRecords returns the state's copy of a segment that TakeClosedSegments returned, and the list that has it. It
@@ -123,6 +124,28 @@ func (s *State) segmentLists() (all SegmentLists) {
 		all = append(all, migrating.ownSegmentLists()...)
 	}
 	return all
+}
+
+// digest returns a hash of the closed segments, and of how much of them is in memory. The order of the lists does not
+// matter.
+func (lists SegmentLists) digest() (sum uint64) {
+	for _, l := range lists {
+		if l.closed.Len() > 0 {
+			closedInMemory := l.recordBytesInMemory - int64(len(l.active.records))
+			sum += mix(mix(l.id.Queue, uint64(l.id.Partition)), mix(l.digest, uint64(closedInMemory)))
+		}
+	}
+	return sum
+}
+
+// SegmentsDigest returns a hash of what Segments would return, without visiting all partitions. While it stays the
+// same, the state has the same closed segments, and the same of them are in memory.
+func (s *State) SegmentsDigest() uint64 {
+	sum := s.summarized().sum.segmentsDigest
+	for _, migrating := range s.migrants {
+		sum += migrating.ownSegmentLists().digest()
+	}
+	return sum
 }
 
 // Segments returns all closed segments of the state. Later commands do not change the result. Its cost is proportional

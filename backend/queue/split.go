@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"iter"
 	"maps"
 	"slices"
 )
@@ -305,34 +304,4 @@ func (p *partition) splitWaitsForDisk() bool {
 // cannot take these along, because move numbers and segments belong to one partition.
 func (p *partition) splitMustWait() bool {
 	return p.moves.Len() > 0 || p.spilledMain != nil || p.splitWaitsForBodies()
-}
-
-// PartitionLoad says how busy a partition is, for decisions about splits and migrations. For a message log it includes
-// the consumer groups, which migrate together with the log.
-type PartitionLoad struct {
-	ID            PartitionID
-	Account, Name string
-	// Requests is the total number of requests so far, as SQS bills them. Empty receives do not count.
-	Requests uint64
-}
-
-// PartitionLoads iterates over the partitions that have had requests, except those of consumer groups, in any order.
-func (s *State) PartitionLoads() iter.Seq[PartitionLoad] {
-	return func(yield func(PartitionLoad) bool) {
-		for id, p := range s.partitions {
-			if p.settings.migrationUnit(id) != id { // a consumer group, which counts for its log
-				continue
-			}
-			load := PartitionLoad{ID: id, Account: p.settings.Account, Name: p.settings.Name}
-			for _, memberID := range s.UnitMembers(id) {
-				if member := s.partitions[memberID]; member != nil {
-					c := member.counters()
-					load.Requests += c.SendRequests + c.ReceiveRequests + c.DeleteRequests + c.VisibilityRequests
-				}
-			}
-			if load.Requests > 0 && !yield(load) {
-				return
-			}
-		}
-	}
 }

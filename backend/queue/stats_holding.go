@@ -20,35 +20,43 @@ type Holding struct {
 	Locked bool
 }
 
-// AppendHoldings appends the holdings of all partitions to all, in any order. A message log counts for the queue that
-// owns it, and not for its consumer groups.
-func (s *State) AppendHoldings(all []Holding) []Holding {
-	for _, p := range s.partitions {
-		var totals Totals
-		p.addTo(&totals)
-		stored := totals.Encoded // the resident messages are on disk as part of a snapshot
-		lists := p.segmentLists()
-		if p.ownsLog() {
-			totals.addLog(p.log)
-			lists = append(lists, p.log.namedSegments())
-		}
-		for _, l := range lists {
-			totals.addSegmentList(l.segmentList)
-			stored += l.recordBytes
-		}
-		totals.add(totals.Segments, segmentCost, 0) // the fixed cost of each segment, with no further bytes
-
-		window := p.windowMemory()
-		lockedMessages := 0
-		if window > 0 {
-			lockedMessages, _ = s.LockedWindow(p.id)
-		}
-		all = append(all, Holding{
-			Queue: p.id.Queue, Log: p.settings.Log.Queue, Account: p.settings.Account, Name: p.settings.Name,
-			Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored, Window: window, Locked: lockedMessages > 0,
-		})
+// TakeHoldings calls report for each partition that may have changed since the last call, in any order. The holding is
+// nil if the partition no longer serves in this slot. After Restore it reports all partitions of the snapshot, but not
+// those that are gone.
+func (s *State) TakeHoldings(report func(PartitionID, *Holding)) {
+	all := s.summarized()
+	if len(all.unreported) == 0 {
+		return
 	}
-	return all
+	for id := range all.unreported {
+		if p := s.partitions[id]; p != nil {
+			report(id, new(s.holdingOf(p)))
+		} else {
+			report(id, nil)
+		}
+	}
+	all.unreported = map[PartitionID]struct{}{}
+}
+
+// holdingOf measures p. A message log counts for the queue that owns it, and not for its consumer groups.
+func (s *State) holdingOf(p *partition) Holding {
+	var resident Totals
+	p.addTo(&resident)
+	stored := resident.Encoded // the resident messages are on disk as part of a snapshot
+	totals, lists := p.totals()
+	for _, l := range lists {
+		stored += l.recordBytes
+	}
+
+	window := p.windowMemory()
+	lockedMessages := 0
+	if window > 0 {
+		lockedMessages, _ = s.LockedWindow(p.id)
+	}
+	return Holding{
+		Queue: p.id.Queue, Log: p.settings.Log.Queue, Account: p.settings.Account, Name: p.settings.Name,
+		Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored, Window: window, Locked: lockedMessages > 0,
+	}
 }
 
 // ResidentMemory estimates how much memory the consumers of partition id can free. That is the memory of the resident

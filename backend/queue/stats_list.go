@@ -172,11 +172,28 @@ func (s *Sum) Add(other *Sum) {
 
 // List begins a listing of the partitions that the query selects. Deleted queues are not listed.
 func (s *State) List(query *Query) *List {
-	ids := slices.AppendSeq(make([]PartitionID, 0, len(s.partitions)), maps.Keys(s.partitions))
+	var ids []PartitionID
+	if named := len(query.Queues); named > 0 && named*queuePartitionsMax < len(s.partitions) {
+		ids = s.partitionsOf(query.Queues)
+	} else {
+		ids = slices.AppendSeq(make([]PartitionID, 0, len(s.partitions)), maps.Keys(s.partitions))
+	}
 	for p := range s.frozenPartitions {
 		ids = append(ids, p.id)
 	}
 	return &List{query: query, ids: ids}
+}
+
+// partitionsOf returns the partitions of the given queues that serve in this slot, without visiting the others.
+func (s *State) partitionsOf(queues []uint64) (ids []PartitionID) {
+	for _, queue := range slices.Compact(slices.Sorted(slices.Values(queues))) {
+		for number := range uint16(queuePartitionsMax) {
+			if id := (PartitionID{Queue: queue, Partition: number}); s.partitions[id] != nil {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }
 
 // frozenPartitions iterates over the partitions that are frozen for a migration to another slot (migrate.go). This slot

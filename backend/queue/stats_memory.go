@@ -84,26 +84,41 @@ func (t *Totals) addSegmentList(l *segmentList) {
 	t.Memory += l.detailBytes
 	t.Encoded += l.detailBytes / 2 // a rough estimate: the segments' details are smaller in a snapshot than in memory
 	t.Segments += l.closed.Len()
+	t.add(l.closed.Len(), segmentCost, 0)
 	t.Memory += l.recordBytesInMemory  // encoded messages that are not on disk yet
 	t.Encoded += l.recordBytesInMemory // they must be written to disk before a snapshot can refer to them
 }
 
-// Totals returns the sizes of the state as of the last command. Its cost is proportional to the number of partitions
-// and sessions, not of messages.
+// totals returns the sizes of the partition, including its segments and the message log that it owns, and the lists of
+// these segments. They leave out partitionCost.
+func (p *partition) totals() (totals Totals, lists SegmentLists) {
+	p.addTo(&totals)
+	lists = p.segmentLists()
+	if p.ownsLog() {
+		totals.addLog(p.log)
+		lists = append(lists, p.log.namedSegments())
+	}
+	for _, l := range lists {
+		totals.addSegmentList(l.segmentList)
+	}
+	return totals, lists
+}
+
+// Totals returns the sizes of the state as of the last command. Its cost is proportional to the number of sessions,
+// migrants and recently changed partitions.
 func (s *State) Totals() Totals {
-	totals := Totals{Partitions: len(s.partitions), Tombstones: len(s.tombstones), Sessions: len(s.sessions),
-		Unused: s.memory.unused}
+	sum := &s.summarized().sum
+	totals := Totals{
+		Partitions: len(s.partitions), Tombstones: len(s.tombstones), Sessions: len(s.sessions), Segments: sum.segments,
+		Messages: sum.messages, Bytes: sum.bytes, Unused: s.memory.unused, Memory: sum.memory, Encoded: sum.encoded,
+		SplitsWait: s.firstKey(withWaitingSplit) != notListed,
+	}
+	if key := s.firstKey(byResident); key != notListed {
+		totals.Longest = int(-key)
+	}
 	for _, session := range s.sessions {
 		totals.CachedResults += session.results.Len()
 		totals.add(session.results.Len(), cachedResultCost, session.removedBytes)
-	}
-	for _, p := range s.partitions {
-		totals.Longest = max(totals.Longest, p.messages.Len())
-		totals.SplitsWait = totals.SplitsWait || p.splitWaitsForDisk()
-		p.addTo(&totals)
-	}
-	for _, l := range s.logs {
-		totals.addLog(l)
 	}
 	for _, migrating := range s.migrants { // partitions that are migrating from or to this slot
 		for _, p := range migrating.partitions {
@@ -116,12 +131,11 @@ func (s *State) Totals() Totals {
 			totals.Memory += int64(len(part))
 			totals.Encoded += int64(len(part))
 		}
-	}
-	for _, l := range s.segmentLists() {
-		totals.addSegmentList(l.segmentList)
+		for _, l := range migrating.ownSegmentLists() {
+			totals.addSegmentList(l.segmentList)
+		}
 	}
 
-	totals.add(totals.Segments, segmentCost, 0)
 	billingBytes := int64(s.usageBytes())
 	totals.add(totals.Partitions, partitionCost, billingBytes)
 	totals.add(totals.Sessions, sessionCost, 0)

@@ -62,7 +62,10 @@ func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 	if err == nil {
 		latest.verified = true
 	}
-	latest.damaged = err != nil
+	if latest.damaged != (err != nil) {
+		latest.damaged = err != nil
+		s.version++
+	}
 	s.locations[segment.ID] = latest
 	return records, err
 }

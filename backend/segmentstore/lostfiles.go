@@ -119,8 +119,9 @@ func (s *Store) closeUnlinked() {
 // markBeyond marks all segments of a file as damaged that do not fit into its first size bytes. The caller holds mu.
 func (s *Store) markBeyond(number uint64, size int64) {
 	for _, id := range s.files[number].segments {
-		if at, ok := s.locations[id]; ok && at.file == number && at.offset+int64(at.size) > size {
+		if at, ok := s.locations[id]; ok && at.file == number && at.offset+int64(at.size) > size && !at.damaged {
 			at.damaged = true
+			s.version++
 			s.locations[id] = at
 		}
 	}

@@ -35,6 +35,11 @@ type Store struct {
 	nextFile   uint64               // the number of the next file
 	sweepRound uint64               // counts the calls of Sweep
 	probeRound uint64               // counts the calls of probeFiles
+	// version counts the changes of the index; see Version.
+	version uint64
+	// lacksSegments and damagedBytes are what the latest Sweep that marked segments has found.
+	lacksSegments bool
+	damagedBytes  map[uint64]int64
 	// locationsPeak is the largest size of locations that Sweep has seen.
 	locationsPeak int
 	// checked is where the scan of Check continues: a file number, and an index into that file's segments.
@@ -175,6 +180,7 @@ func (s *Store) indexFile(number uint64) {
 // addToIndex adds a segment of a file to the index, in place of any earlier location. The caller holds mu.
 func (s *Store) addToIndex(file uint64, e *entry, verified bool) {
 	s.forget(e.id)
+	s.version++
 	s.locations[e.id] = location{file: file, offset: e.offset, sum: e.sum, size: int32(e.size), verified: verified,
 		damaged: e.truncated}
 	info := s.files[file]
@@ -191,6 +197,7 @@ func (s *Store) forget(id queue.SegmentID) {
 	if at, ok := s.locations[id]; ok {
 		s.files[at.file].used -= int64(at.size)
 		delete(s.locations, id)
+		s.version++
 	}
 }
 
@@ -202,6 +209,13 @@ func (s *Store) Forget(segment *queue.Segment) {
 	if s.locations[segment.ID].sum == segment.Sum {
 		s.forget(segment.ID)
 	}
+}
+
+// Version returns a number that changes whenever a segment is added or removed, or is found damaged or intact again.
+func (s *Store) Version() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.version
 }
 
 // IsEmpty reports whether the store has no file.

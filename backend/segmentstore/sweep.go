@@ -23,7 +23,8 @@ const compactFilesMax = 4
 // Sweep forgets the segments that are no longer needed, and frees their disk space. Put waits meanwhile.
 //
 // needed is called once, and returns the segments to keep. It must return an error unless the Raft entries that removed
-// all other segments are durable on this host. Sweep then deletes nothing.
+// all other segments are durable on this host. Sweep then deletes nothing. needed may return nil if neither its
+// segments nor Version have changed since it last returned them. Sweep then visits no segment.
 func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -32,21 +33,17 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		return err
 	}
 
-	s.mu.Lock()
-	s.sweepRound++
-	round := s.sweepRound
-	s.mu.Unlock()
 	segments, err := needed()
 	if err != nil {
 		return err
 	}
-	lacksSegments := s.markNeeded(segments, round)
+	if segments != nil {
+		s.keepOnly(segments)
+	}
 
 	s.mu.Lock()
-	damagedBytes := s.forgetUnmarked(round)
-	empty, sparse := s.filesToFree(damagedBytes, lacksSegments)
+	empty, sparse := s.filesToFree(s.damagedBytes, s.lacksSegments)
 	s.mu.Unlock()
-
 	for _, number := range empty {
 		if err := s.remove(number); err != nil {
 			return err
@@ -58,6 +55,20 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		}
 	}
 	return nil
+}
+
+// keepOnly forgets all segments except the given ones. The caller holds writing.
+func (s *Store) keepOnly(segments iter.Seq[queue.Segment]) {
+	s.mu.Lock()
+	s.sweepRound++
+	round := s.sweepRound
+	s.mu.Unlock()
+	lacksSegments := s.markNeeded(segments, round)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lacksSegments = lacksSegments
+	s.damagedBytes = s.forgetUnmarked(round)
 }
 
 // markNeeded marks segments as needed in this round of Sweep. It reports whether any of them should be on disk, but is

@@ -294,11 +294,12 @@ func (r *auditedRun) spill(id queue.PartitionID) {
 		keep := queue.Keep{
 			Messages: r.IntN(2), Bodies: 1, SegmentMessages: 1 + r.IntN(4), FreedBytesMin: 1, LongFromMs: 1, ShortFromMs: 1,
 		}
-		for _, c := range state.PlanSpills(func(of queue.PartitionID) (queue.Keep, bool) { return keep, of == id }) {
+		for _, c := range state.PlanSpills(0, func(of queue.PartitionID) (queue.Keep, bool) { return keep, of == id }) {
 			r.apply(id, c)
 		}
 	default:
-		reloads, _ := state.DueSegments(func(queue.PartitionID, bool) int64 { return r.nowMs + 2000 },
+		latest := queue.DueTimes{LongMs: r.nowMs + 2000, ShortMs: r.nowMs + 2000}
+		reloads, _ := state.DueSegments(latest, func(queue.PartitionID, bool) int64 { return r.nowMs + 2000 },
 			func(of queue.PartitionID) bool { return of == id }, 2)
 		if next, ok := state.NextReload(id); ok {
 			reloads = append(reloads, next)

@@ -49,6 +49,7 @@
 // Backlogs on disk:
 //
 //	spill.go              spilling and evicting
+//	spill_idle.go         spilling idle partitions, when many small backlogs add up
 //	spill_reload.go       reloading segments for consumers
 //	spill_delayed.go      reloading delayed messages before they are due
 //	spill_budget.go       following the budget, and reporting blocked deliveries

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chasqui/backend/queue"
@@ -13,6 +14,9 @@ import (
 
 // expiryInterval is how often the leader looks for partitions with expired messages that no command has removed.
 const expiryInterval = 30 * time.Second
+
+// expiriesPerRound is how many partitions share a Raft entry, and so an fsync. Other commands wait while it is applied.
+const expiriesPerRound = 64
 
 // runExpiry proposes a KindExpire for each partition with expired messages, once per expiryInterval, until ctx ends.
 // It also runs when a gap has opened (expiry_gap.go).
@@ -31,11 +35,16 @@ func (s *Slot) runExpiry(ctx context.Context) {
 			continue
 		}
 		s.tendGaps(ctx, node.Since(s.host.Clock, started))
-		for _, id := range s.partitionsToExpire(s.replica.NowMs()) {
-			command := queue.Command{Partition: id, Kind: queue.KindExpire}
-			if _, err := s.replica.Propose(ctx, command.Encode()); err != nil && ctx.Err() == nil {
-				s.host.Log.Warn("expired messages could not be removed; trying again later", "slot", s.number, "partition",
-					id.String(), "error", err)
+		for ids := range slices.Chunk(s.partitionsToExpire(s.replica.NowMs()), expiriesPerRound) {
+			commands := make([]queue.Command, len(ids))
+			for i, id := range ids {
+				commands[i] = queue.Command{Partition: id, Kind: queue.KindExpire}
+			}
+			_, err := s.proposeAll(ctx, commands)
+			if err != nil && ctx.Err() == nil {
+				s.host.Log.Warn("expired messages could not be removed; trying again later", "slot", s.number, "error", err)
+			}
+			if err != nil || !s.replica.IsLeader() {
 				break
 			}
 		}
@@ -46,11 +55,5 @@ func (s *Slot) runExpiry(ctx context.Context) {
 func (s *Slot) partitionsToExpire(now int64) []queue.PartitionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var due []queue.PartitionID
-	for _, id := range s.state.Partitions() {
-		if at, ok := s.state.NextExpiry(id); ok && at <= now {
-			due = append(due, id)
-		}
-	}
-	return due
+	return s.state.DueExpiries(now)
 }

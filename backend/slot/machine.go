@@ -163,7 +163,9 @@ func (m *machine) Snapshot() (replication.Snapshot, error) {
 func (m *machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.state.Restore(r); err != nil {
+	err := m.state.Restore(r)
+	m.budgetSource.Report(0, nil) // the state has forgotten its old partitions, even after an error
+	if err != nil {
 		return err
 	}
 	s := (*Slot)(m)

@@ -57,7 +57,11 @@ func (s *Slot) spillMessages(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if _, err := s.spillToLimits(ctx, math.MaxInt32, s.plannedLimits); err != nil && ctx.Err() == nil {
+		_, err := s.spillToLimits(ctx, math.MaxInt32, s.plannedLimits)
+		if err == nil {
+			err = s.spillIdle(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
 			s.host.Log.Warn("messages could not be spilled to disk; trying again later", "slot", s.number, "error", err)
 			_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
 		}
@@ -81,7 +85,9 @@ func (s *Slot) spillToLimits(ctx context.Context, rounds int,
 		}
 		nowMs := s.replica.NowMs()
 		s.mu.Lock()
-		commands := s.state.PlanSpills(func(id queue.PartitionID) (queue.Keep, bool) { return limitsOf(id, nowMs) })
+		commands := s.state.PlanSpills(s.unlimitedMemory(), func(id queue.PartitionID) (queue.Keep, bool) {
+			return limitsOf(id, nowMs)
+		})
 		s.mu.Unlock()
 		if len(commands) == 0 { // all partitions are within their limits
 			break
@@ -92,6 +98,13 @@ func (s *Slot) spillToLimits(ctx context.Context, rounds int,
 		}
 	}
 	return false, nil
+}
+
+// unlimitedMemory returns an amount of memory up to which no partition has to spill, neither for the budget nor for
+// Backlog.ResidentMax.
+func (s *Slot) unlimitedMemory() int64 {
+	const headerBytesMin = queue.HeaderBytes / 2 // far less than any message takes
+	return min(s.limits.Budget.Plan().UnlimitedBytes(), int64(s.limits.ResidentMax/4)*headerBytesMin)
 }
 
 // plannedLimits returns what the budget lets a partition keep in memory, or false if it may keep everything. The caller

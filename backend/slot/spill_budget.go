@@ -30,11 +30,18 @@ func (s *Slot) FollowBudget() (reloadsWait bool) {
 
 	// Forget the partitions whose consumers have left. The budget lets these partitions keep less in memory.
 	b := &s.backlog
-	countBefore := len(b.lastReceiveAt)
-	maps.DeleteFunc(b.lastReceiveAt, func(_ queue.PartitionID, at time.Time) bool {
-		return now.Sub(at) >= consumerTimeout
-	})
-	consumersHaveLeft := len(b.lastReceiveAt) < countBefore
+	consumersHaveLeft := false
+	for id, at := range b.lastReceiveAt {
+		if now.Sub(at) >= consumerTimeout {
+			delete(b.lastReceiveAt, id)
+			s.state.Reconsider(id)
+			consumersHaveLeft = true
+		}
+	}
+	if consumersHaveLeft && len(b.lastReceiveAt) == 0 { // a Go map never shrinks
+		b.lastReceiveAt = map[queue.PartitionID]time.Time{}
+	}
+	s.reportWaiting()
 
 	// On a host far above its memory limit, partitions take turns to reload. A turn ends when consumers have freed as much
 	// memory as was reloaded.
@@ -81,11 +88,11 @@ func (s *Slot) reportBlocked(topic, text string) {
 func (s *Slot) checkLockedWindows() (text string) {
 	stuckBefore := s.backlog.stuck
 	s.backlog.stuck = map[queue.PartitionID]bool{}
-	for _, id := range slices.SortedFunc(maps.Keys(s.backlog.lastReceiveAt), queue.PartitionID.Compare) {
-		lockedMessages, atSizeLimit := s.state.LockedWindow(id)
-		if lockedMessages == 0 {
+	for _, id := range s.state.LockedWindows() {
+		if _, hasConsumers := s.backlog.lastReceiveAt[id]; !hasConsumers {
 			continue
 		}
+		lockedMessages, atSizeLimit := s.state.LockedWindow(id)
 		if !atSizeLimit && s.limits.Budget.Plan().MaySearch(s.budgetView(id)) {
 			s.backlog.needReload[id] = struct{}{}
 			signal(s.backlog.reloadWake)
@@ -113,10 +120,7 @@ func (s *Slot) checkLockedWindows() (text string) {
 // describeInFlightLimit describes the first partition that has reached its limit of messages in flight, or returns "".
 // The caller holds mu.
 func (s *Slot) describeInFlightLimit(nowMs int64) string {
-	if s.longestPartition < queue.InFlightMax { // no partition has enough messages in memory to be at the limit
-		return ""
-	}
-	for _, id := range s.state.Partitions() {
+	for _, id := range s.state.PartitionsWithResident(queue.InFlightMax) {
 		if s.state.AtInFlightLimit(id, nowMs) {
 			settings, _ := s.state.Settings(id)
 			return fmt.Sprintf("%s/%s has reached the limit of %d messages in flight in a partition, and delivers no more "+

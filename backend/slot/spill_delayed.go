@@ -63,6 +63,10 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	latest := queue.DueTimes{
+		LongMs:  nowMs + s.limits.Ahead.Milliseconds(),
+		ShortMs: nowMs + s.limits.shortLeadTime().Milliseconds(),
+	}
 	heldBack := false // set by reloadUntilMs if a partition lacks the memory to reload ahead of time
 	// reloadUntilMs returns the due time up to which a partition's messages should be in memory.
 	reloadUntilMs := func(id queue.PartitionID, shortDelays bool) int64 {
@@ -77,11 +81,11 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 			heldBack = true
 			return nowMs
 		case shortDelays:
-			return nowMs + s.limits.shortLeadTime().Milliseconds()
+			return latest.ShortMs
 		}
-		return nowMs + s.limits.Ahead.Milliseconds()
+		return latest.LongMs
 	}
-	due, nextShortDueMs := s.state.DueSegments(reloadUntilMs, s.mayReload, reloadsMax)
+	due, nextShortDueMs := s.state.DueSegments(latest, reloadUntilMs, s.mayReload, reloadsMax)
 
 	// The list is ordered in passes. The first pass has the first segment of each partition, the second pass has the
 	// second segment of each, and so on. Within a pass, the partition IDs rise.

@@ -48,6 +48,12 @@ type backlog struct {
 	// stuck has the FIFO partitions that need more messages to find an unlocked group, but may not reload any, as of the
 	// latest checkLockedWindows.
 	stuck map[queue.PartitionID]bool
+	// waiting is the memory of the slot's waiting messages, and waitingShare how much the budget allows, as of the latest
+	// reportWaiting.
+	waiting, waitingShare int64
+	// goingToDisk has the idle partitions whose spills are proposed, but perhaps not applied yet. A receive that followed
+	// such a spill in the Raft log would find nothing, so it waits for the reload instead.
+	goingToDisk map[queue.PartitionID]bool
 	// These channels have capacity 1, and wake the background tasks; see signal.
 	reloadWake, spillWake, repackWake chan struct{}
 }
@@ -69,9 +75,7 @@ func newBacklog() backlog {
 // task and returns true. The caller holds mu.
 func (s *Slot) requestReload(id queue.PartitionID) bool {
 	hasMessagesToReload := s.state.HasMessagesToReload(id)
-	if hasMessagesToReload || s.limits.Budget.Load().Crowded() { // Crowded: some queues may have to spill
-		s.backlog.lastReceiveAt[id] = s.host.Clock.Now()
-	}
+	s.noteConsumer(id)
 	if s.state.SplitPending(id) { // a split needs the evicted bodies in memory too
 		signal(s.backlog.repackWake)
 	}
@@ -86,6 +90,13 @@ func (s *Slot) requestReload(id queue.PartitionID) bool {
 	return true
 }
 
+// noteConsumer updates lastReceiveAt. The caller holds mu.
+func (s *Slot) noteConsumer(id queue.PartitionID) {
+	if s.limits.Budget.Load().Crowded() || s.state.HasMessagesToReload(id) { // Crowded: some queues may have to spill
+		s.backlog.lastReceiveAt[id] = s.host.Clock.Now()
+	}
+}
+
 // neededReloads returns the segments that a partition needs now. At most tenantsMax of them belong to tenants. If
 // withEarly is true, it adds early reloads. These are the following segments, which are not needed yet, but can be
 // reloaded in the same Raft entry. The caller holds mu.
@@ -93,7 +104,8 @@ func (s *Slot) neededReloads(id queue.PartitionID, tenantsMax int, withEarly boo
 	segmentsAhead := 2 // how many segments' worth of messages should be in memory
 	search := true     // whether to reload more if there are enough messages, but none can be delivered
 	plan := s.limits.Budget.Plan()
-	if !plan.HasSpareMemory(id.Queue, s.limits.SegmentMessages) { // reload only what is needed right now
+	hasSpareMemory := plan.HasSpareMemory(id.Queue, s.limits.SegmentMessages)
+	if !hasSpareMemory || s.backlog.isFarAboveShare() { // reload only what is needed right now
 		segmentsAhead = 0
 		tenantsMax = 1
 		search = plan.MaySearch(s.budgetView(id))

@@ -144,16 +144,6 @@ func (s *Slot) isMissing(segment *queue.Segment) bool {
 	return segment.Records == nil && !s.store.Has(segment)
 }
 
-// missingSegments returns the missing segments of the state.
-func (s *Slot) missingSegments() (missing []queue.Segment) {
-	for segment := range s.stateSegments().All() {
-		if s.isMissing(&segment) {
-			missing = append(missing, segment)
-		}
-	}
-	return missing
-}
-
 // otherLeader returns the leader, or "" if this replica leads or knows no leader.
 func (s *Slot) otherLeader() replicas.MemberName {
 	if leader := s.replica.LeaderName(); leader != s.replica.Name() {

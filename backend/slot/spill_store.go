@@ -257,33 +257,82 @@ func (s *Slot) sweep() {
 	}
 }
 
-// segmentsToKeep returns the segments that a sweep must not delete. After an error, the sweep deletes nothing.
+// segmentsVersion identifies the segments of the state and those in the store. Sweeps and repairs visit all segments,
+// and skip that while the version stays the same. The zero value equals no version of a slot.
+type segmentsVersion struct {
+	known        bool
+	state, store uint64
+}
+
+// currentSegmentsVersion must be called before the segments are listed. The caller holds mu.
+func (s *Slot) currentSegmentsVersion() segmentsVersion {
+	return segmentsVersion{known: true, state: s.state.SegmentsDigest(), store: s.store.Version()}
+}
+
+// missingSegments returns the segments of the state that are neither in memory nor intact on this host's disk.
+func (s *Slot) missingSegments() (missing []queue.Segment) {
+	s.mu.Lock()
+	version := s.currentSegmentsVersion()
+	var segments queue.SegmentLists
+	if version != s.completeAt {
+		segments = s.state.Segments()
+	}
+	s.mu.Unlock()
+
+	for segment := range segments.All() {
+		if s.isMissing(&segment) {
+			missing = append(missing, segment)
+		}
+	}
+	if len(missing) == 0 {
+		s.mu.Lock()
+		s.completeAt = version
+		s.mu.Unlock()
+	}
+	return missing
+}
+
+// segmentsToKeep returns the segments that a sweep must not delete, or nil if they are the same as in the last sweep.
+// After an error, the sweep deletes nothing.
 func (s *Slot) segmentsToKeep() (iter.Seq[queue.Segment], error) {
 	// Prefetched segments are those that were copied from peers for a snapshot that is not installed yet. The install
 	// turns them into segments of the state. So they must be listed before the state's segments. In the other order, an
 	// install between the two calls would leave them out of both lists.
 	prefetched := s.prefetchedToKeep()
-	needed := s.neededOnDisk()
-	both := func(yield func(queue.Segment) bool) {
+	needed, version, changed := s.neededOnDisk(len(prefetched) > 0)
+	if !changed {
+		return nil, nil
+	}
+	if err := s.replica.Flush(); err != nil { // rule 4: the entries that removed all other segments must be durable
+		return nil, err
+	}
+	s.sweptAt = version
+	return func(yield func(queue.Segment) bool) {
 		for _, segment := range prefetched {
 			if !yield(segment) {
 				return
 			}
 		}
 		needed.All()(yield)
-	}
-	return both, s.replica.Flush() // rule 4: the entries that removed all other segments must be durable
+	}, nil
 }
 
-// neededOnDisk returns the segments to which the state, or the capture of a running backup, refers.
-func (s *Slot) neededOnDisk() queue.SegmentLists {
+// neededOnDisk returns the segments to which the state, or the capture of a running backup, refers. It lists none if
+// nothing has changed since the last sweep. A version covers neither captures nor prefetched segments, so it is unknown
+// while there are any.
+func (s *Slot) neededOnDisk(hasPrefetched bool) (segments queue.SegmentLists, version segmentsVersion, changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	segments := s.state.Segments()
+	version = s.currentSegmentsVersion()
+	version.known = !hasPrefetched
 	for captured := range s.captures.All() {
 		segments = append(segments, captured.state.Segments()...)
+		version.known = false
 	}
-	return segments
+	if version.known && version == s.sweptAt {
+		return nil, version, false
+	}
+	return append(segments, s.state.Segments()...), version, true
 }
 
 // repackFile rewrites one file without its obsolete segments, if these take more disk space than the budget allows. It

@@ -123,9 +123,8 @@ const loadWindow = 5 * time.Second
 
 // loadSample is the latest measurement of a slot's request rates. Slot.mu guards it.
 type loadSample struct {
-	at       time.Time
-	requests map[queue.PartitionID]uint64 // the request counters of the partitions at that time
-	latest   backend.Load
+	at     time.Time
+	latest backend.Load
 }
 
 // Load returns the slot's requests per second since the previous measurement, and its busiest partitions. Within
@@ -136,23 +135,24 @@ func (s *Slot) Load() backend.Load {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seconds := now.Sub(s.load.at).Seconds()
-	if s.load.requests != nil && seconds < loadWindow.Seconds() {
+	known := !s.load.at.IsZero()
+	if known && seconds < loadWindow.Seconds() {
 		return s.load.latest
 	}
 
-	before := s.load.requests
-	latest := backend.Load{Known: before != nil}
+	latest := backend.Load{Known: known}
 	s.load.at = now
-	s.load.requests = make(map[queue.PartitionID]uint64, len(before))
-	for p := range s.state.PartitionLoads() {
-		s.load.requests[p.ID] = p.Requests
-		if earlier, ok := before[p.ID]; ok && p.Requests > earlier {
-			rate := float64(p.Requests-earlier) / seconds
-			latest.Rate += rate
-			latest.Hot = append(latest.Hot, backend.HotPartition{
-				Partition: p.ID.Partition, Account: p.Account, Name: p.Name, Rate: rate,
-			})
-		}
+	loads := s.state.TakeLoads()
+	if !known {
+		loads = nil // nobody knows in how much time these requests came
+	}
+	var requests uint64
+	for _, p := range loads {
+		requests += p.Requests
+		latest.Rate = float64(requests) / seconds
+		latest.Hot = append(latest.Hot, backend.HotPartition{
+			Partition: p.ID.Partition, Account: p.Account, Name: p.Name, Rate: float64(p.Requests) / seconds,
+		})
 	}
 
 	slices.SortFunc(latest.Hot, func(a, b backend.HotPartition) int { // the highest rate first

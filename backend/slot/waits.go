@@ -1,8 +1,10 @@
 package slot
 
 import (
+	"container/heap"
 	"container/list"
 	"context"
+	"slices"
 	"time"
 
 	"chasqui/backend/queue"
@@ -51,13 +53,42 @@ type waitTable struct {
 	partitions map[queue.PartitionID]*partitionWaits
 	dirty      []queue.PartitionID // partitions with waiters that the current Raft entry may have changed
 	alarm      chan struct{}       // capacity 1; wakes watchWaits when the next check may be due earlier
+	checks     checkHeap           // the partitions whose nextCheckMs is not never
+}
+
+// checkHeap orders partitions by nextCheckMs. It implements heap.Interface.
+type checkHeap []*partitionWaits
+
+func (h checkHeap) Len() int { return len(h) }
+
+func (h checkHeap) Less(i, j int) bool { return h[i].nextCheckMs < h[j].nextCheckMs }
+
+func (h checkHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].heapIndex = i
+	h[j].heapIndex = j
+}
+
+func (h *checkHeap) Push(x any) {
+	p := x.(*partitionWaits)
+	p.heapIndex = len(*h)
+	*h = append(*h, p)
+}
+
+func (h *checkHeap) Pop() any {
+	last := len(*h) - 1
+	p := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return p
 }
 
 // partitionWaits are the waiters of one partition, the longest waiting first.
 type partitionWaits struct {
+	id          queue.PartitionID
 	waiters     list.List       // of *waiter
 	version     settingsVersion // the version that all these waiters know
 	nextCheckMs int64           // when to check again if no command comes, or never
+	heapIndex   int             // its place in waitTable.checks
 	dirty       bool            // the partition is in waitTable.dirty
 }
 
@@ -96,7 +127,19 @@ func (t *waitTable) remove(w *waiter) {
 	p.waiters.Remove(w.element)
 	w.element = nil
 	if p.waiters.Len() == 0 {
+		t.setNextCheck(p, never)
 		delete(t.partitions, w.partition)
+	}
+}
+
+// setNextCheck sets p.nextCheckMs.
+func (t *waitTable) setNextCheck(p *partitionWaits, atMs int64) {
+	if p.nextCheckMs != never {
+		heap.Remove(&t.checks, p.heapIndex)
+	}
+	p.nextCheckMs = atMs
+	if atMs != never {
+		heap.Push(&t.checks, p)
 	}
 }
 
@@ -117,6 +160,7 @@ func (t *waitTable) removeAll() []*waiter {
 		}
 	}
 	clear(t.partitions)
+	t.checks = nil
 	return all
 }
 
@@ -174,7 +218,7 @@ func (s *Slot) addWaiter(w *waiter) []*waiter {
 	}
 	p := s.waits.partitions[w.partition]
 	if p == nil {
-		p = &partitionWaits{version: current}
+		p = &partitionWaits{id: w.partition, version: current}
 		s.waits.partitions[w.partition] = p
 		if len(s.waits.partitions) == 1 {
 			s.waits.notify() // watchWaits sleeps while there are no waiters
@@ -202,7 +246,8 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 			woken = append(woken, s.waits.removeFirst(p))
 		}
 	}
-	if p.waiters.Len() > 0 && s.state.Receivable(id, now) && !s.isBlockedByLostBodies(id) {
+	isBlocked := s.isBlockedByLostBodies(id) || s.backlog.goingToDisk[id]
+	if p.waiters.Len() > 0 && s.state.Receivable(id, now) && !isBlocked {
 		// On a FIFO queue, visible messages may be blocked by earlier messages of their group. The number of receivable
 		// messages is unknown there, so one waiter is woken at a time.
 		unclaimed := 1
@@ -231,11 +276,11 @@ func (s *Slot) scheduleCheck(id queue.PartitionID, p *partitionWaits, now int64)
 		ok = true
 	}
 	if !ok {
-		p.nextCheckMs = never
+		s.waits.setNextCheck(p, never)
 		return
 	}
 	sooner := p.nextCheckMs == never || next < p.nextCheckMs
-	p.nextCheckMs = next
+	s.waits.setNextCheck(p, next)
 	if sooner {
 		s.waits.notify()
 	}
@@ -282,23 +327,24 @@ func (s *Slot) watchWaits(ctx context.Context) {
 // wakeDue checks the partitions whose time has come. It returns the waiters to wake, and the time until the next check,
 // which is 0 if no waiters are left.
 func (s *Slot) wakeDue(now int64) (woken []*waiter, pause time.Duration) {
-	for id, p := range s.waits.partitions {
-		if p.nextCheckMs != never && p.nextCheckMs <= now {
-			p.nextCheckMs = never
-			woken = s.wake(woken, id, p, now)
-		}
+	var due []*partitionWaits // collected first, because wake may schedule the next check
+	for len(s.waits.checks) > 0 && s.waits.checks[0].nextCheckMs <= now {
+		p := s.waits.checks[0]
+		s.waits.setNextCheck(p, never)
+		due = append(due, p)
 	}
-	if len(s.waits.partitions) == 0 {
+	for _, p := range due {
+		woken = s.wake(woken, p.id, p, now)
+	}
+
+	switch {
+	case len(s.waits.partitions) == 0:
 		return woken, 0
+	case len(s.waits.checks) == 0:
+		return woken, leaderInterval
 	}
-	pause = leaderInterval
-	for _, p := range s.waits.partitions {
-		if p.nextCheckMs != never {
-			untilDue := max(time.Millisecond, time.Duration(p.nextCheckMs-now)*time.Millisecond)
-			pause = min(pause, untilDue)
-		}
-	}
-	return woken, pause
+	untilDue := time.Duration(s.waits.checks[0].nextCheckMs-now) * time.Millisecond
+	return woken, min(leaderInterval, max(time.Millisecond, untilDue))
 }
 
 // Waiting returns the number of long polls that wait.

@@ -1,0 +1,83 @@
+package queue
+
+// PlanSpills (spill_plan.go) limits each partition, but lets it keep enough for its consumers. With thousands of
+// partitions, these small amounts add up. So a slot also limits their sum, as a cache does: the partitions that have
+// had no command for the longest time move all their messages to disk. The segments of a round share a Raft entry, a
+// file and an fsync.
+
+// windowCountedMax bounds the headers of a FIFO partition that count as waiting. It has more than these only while it
+// searches for an unlocked message group, and that search has a budget of its own.
+const windowCountedMax = 3 * SegmentMessagesMax
+
+// waitingMemory estimates how much memory spills and evictions could free in the partition. It leaves out the headers
+// of messages in flight, which must stay.
+func (p *partition) waitingMemory() int64 {
+	if p.splitPending() { // a split needs all messages in memory
+		return 0
+	}
+	headers := p.unreadCount + p.delayedCount
+	if p.settings.FIFO {
+		headers = min(max(0, p.waitingMessages()), windowCountedMax)
+	}
+	return int64(headers)*messageCost.memory + p.residentBytes() + p.activeBytes() + p.logBytes()
+}
+
+// IsSearching reports whether partition id belongs to a FIFO queue whose consumers must look past its first messages:
+// none of its resident messages is usable, or a search for an unlocked message group has enlarged its window.
+func (s *State) IsSearching(id PartitionID) bool {
+	p := s.partition(id)
+	if p == nil || !p.settings.FIFO {
+		return false
+	}
+	return p.lacksUsableMessages() || p.stuckMessages() > windowCountedMax
+}
+
+// WaitingMemory returns how much memory PlanIdleSpills may be able to free.
+func (s *State) WaitingMemory() int64 { return s.summarized().sum.waiting }
+
+// PlanIdleSpills returns one round of commands that free up to about the given number of bytes. It begins with the
+// partition that has been idle longest, and leaves out those that have had a command after idleSinceMs. keep returns
+// the limits of a partition, or false to leave it out too.
+//
+// If a partition can free nothing, PlanIdleSpills gives up on it until its next command, or until Reconsider. Its
+// memory then does not count as waiting, so that it does not push all other partitions to disk.
+func (s *State) PlanIdleSpills(bytes, idleSinceMs int64, keep func(PartitionID) (Keep, bool)) []Command {
+	var round spillRound
+	var unable []*partition
+	for p := range s.listed(byLastCommand, idleSinceMs) {
+		if bytes <= 0 || round.isFull() {
+			break
+		}
+		limits, isIdle := keep(p.id)
+		if !isIdle {
+			continue
+		}
+		plan := planAll(p, limits)
+		if len(plan.commands) == 0 {
+			unable = append(unable, p)
+		}
+		round.add(plan)
+		bytes -= p.waitingMemory()
+	}
+	for _, p := range unable {
+		s.summaries.giveUpOn(p)
+	}
+	return round.commands
+}
+
+// giveUpOn takes p out of byLastCommand, until it is summarized again.
+func (all *summaries) giveUpOn(p *partition) {
+	current := all.byID[p.id]
+	all.sum.waiting -= current.waiting
+	current.waiting = 0
+	all.setKey(p.id, byLastCommand, notListed)
+
+	// Messages with delays that are too short for a spill can be spilled once they are visible. Only a command makes them
+	// visible, so ask for a KindExpire.
+	if next, ok := p.hidden.Min(); ok && p.delayedCount > 0 {
+		all.setKey(p.id, byExpiry, min(current.keys[byExpiry], next.visibleAtMs))
+	}
+}
+
+// Reconsider lets PlanIdleSpills try partition id again, because its limits have become stricter.
+func (s *State) Reconsider(id PartitionID) { s.markChanged(id) }
