@@ -2,10 +2,12 @@ package backend
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -28,28 +30,38 @@ var (
 	GiveUpRPC = Method[LostRequest, GiveUpResponse]{MethodGiveUp, lostTimeout}
 )
 
-// AllSegments takes the place of a segment's number in a request that lists the lost segments of a partition.
-const AllSegments = 0
+const (
+	// AllSegments takes the place of a segment's number in a request that lists the lost segments of a partition.
+	AllSegments = 0
+	// LogSegmentBit is set in the numbers of the segments of a message log, which counts its segments separately from the
+	// partition that owns it.
+	LogSegmentBit = 1 << 52
+)
 
 // LostRequest names a segment of a partition.
 type LostRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
 	Segment   uint64
+	// After is the LostResponse.Next of the previous page of a list, or 0 for the first page.
+	After uint64
 }
 
 // Fields writes or reads the request.
 func (q *LostRequest) Fields(f *msgpack.Fields) {
-	f.Begin(4)
+	optional := f.Begin(4, q.After != 0)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
 	f.Uint64(&q.Segment)
+	if optional > 0 {
+		f.Uint64(&q.After)
+	}
 }
 
 // LostSegment describes a segment of which no host of the slot has an intact copy.
 type LostSegment struct {
 	Segment uint64
-	// Messages is how many messages the segment has, and Readable is how many of them can still be read. OldestMs and
+	// Messages is how many messages are lost with the segment, and Readable is how many can still be read. OldestMs and
 	// NewestMs bound their send times, in milliseconds since 1970.
 	Messages           int
 	OldestMs, NewestMs int64
@@ -59,11 +71,16 @@ type LostSegment struct {
 	PossibleHolders []string
 	// Found has the readable messages, if the request named this segment. Their checksum could not be verified.
 	Found []queue.Peeked
+	// Unpaged is true if the list comes from a host below feature.LostPages, and so may lack other lost segments. It is
+	// not encoded.
+	Unpaged bool
 }
 
 const (
-	// LostMax is the largest number of segments in one response. The partition may have more.
-	LostMax = 16
+	// LostPageMax is the largest number of segments in one response, and unpagedMax that for a caller below
+	// feature.LostPages.
+	LostPageMax = 1024
+	unpagedMax  = 16
 	// holdersMax bounds the length of LostSegment.PossibleHolders, generously: a slot has at most five members, even while
 	// replicas move.
 	holdersMax = 16
@@ -71,6 +88,8 @@ const (
 	sentenceBytesMax = 512
 	// lostTimeout bounds one attempt. It is long because the leader may wait for members that do not respond.
 	lostTimeout = 30 * time.Second
+	// lostRetryTime bounds all attempts of one request.
+	lostRetryTime = 2 * time.Minute
 )
 
 // Fields writes or reads the segment.
@@ -99,18 +118,57 @@ func nestedMessagesField(f *msgpack.Fields, messages *[]queue.Peeked) {
 }
 
 // LostResponse is the response of LostRPC.
-type LostResponse struct{ Segments []LostSegment }
+type LostResponse struct {
+	Segments []LostSegment
+	// Next is the LostRequest.After of the next page, or 0 if this page is the last. Even an empty page may have a next.
+	Next uint64
+}
 
-// Fields writes or reads the response.
-func (a *LostResponse) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Segments, LostMax) }
+// Fields writes or reads the response: the list of segments, and from feature.LostPages on the value Next after it.
+func (a *LostResponse) Fields(f *msgpack.Fields) {
+	if !f.ReaderKnows(feature.LostPages) {
+		first := a.Segments[:min(len(a.Segments), unpagedMax)]
+		msgpack.Records(f, &first, unpagedMax)
+		return
+	}
+	msgpack.Records(f, &a.Segments, LostPageMax)
+	if !f.Reads() {
+		f.Uint64(&a.Next)
+		return
+	}
+	var rest []uint64
+	msgpack.Rest(f, &rest, (*msgpack.Fields).Uint64)
+	switch len(rest) {
+	case 0:
+		for i := range a.Segments {
+			a.Segments[i].Unpaged = true
+		}
+	case 1:
+		a.Next = rest[0]
+	default:
+		f.Fail(fmt.Errorf("%d values follow the lost segments, 1 expected", len(rest)))
+	}
+}
 
 // LostSegments describes one lost segment of a partition, with its readable messages. If segment is AllSegments, it
-// lists the partition's first LostMax lost segments instead.
+// lists all lost segments of the partition instead, for which the slot's leader reads the whole backlog.
 func (c *Client) LostSegments(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
-) ([]LostSegment, error) {
-	response, err := callMethod(ctx, c.reader, LostRPC, slot, &LostRequest{slot, id, segment})
-	return response.Segments, err
+) (lost []LostSegment, err error) {
+	request := LostRequest{Slot: slot, Partition: id, Segment: segment}
+	for {
+		pageCtx, cancel := context.WithTimeout(ctx, lostRetryTime)
+		page, err := callMethod(pageCtx, c.reader, LostRPC, slot, &request)
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		lost = append(lost, page.Segments...)
+		if page.Next == 0 {
+			return lost, nil
+		}
+		request.After = page.Next
+	}
 }
 
 // GiveUpResponse has the number of messages that were dropped, or the reason why the request was rejected.
@@ -132,6 +190,8 @@ func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 func (c *Client) GiveUp(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) (messages int, refusal string, err error) {
-	response, err := callMethod(ctx, c.reader, GiveUpRPC, slot, &LostRequest{slot, id, segment})
+	ctx, cancel := context.WithTimeout(ctx, lostRetryTime)
+	defer cancel()
+	response, err := callMethod(ctx, c.reader, GiveUpRPC, slot, &LostRequest{Slot: slot, Partition: id, Segment: segment})
 	return response.Messages, response.Refusal, err
 }

@@ -17,7 +17,7 @@ type LostSegment struct {
 	backend.LostSegment
 }
 
-// LostSegments returns the first lost segments of a queue, in order of its partitions, without their messages.
+// LostSegments returns the lost segments of a queue, in order of its partitions, without their messages.
 func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]LostSegment, error) {
 	parts := make([][]backend.LostSegment, len(record.Slots))
 	err := c.fanOut(allPartitions(record), func(partition int) error {

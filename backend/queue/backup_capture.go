@@ -234,7 +234,7 @@ func (c *Capture) readLog(id PartitionID, from CaptureCursor, readRecords Record
 			if err != nil {
 				return nil, err
 			}
-			part.Arrivals[p.id] = uint64(next - l.start())
+			part.Arrivals[p.id] = uint64(l.messagesBetween(l.start(), next))
 		}
 		from.At = l.start()
 	}

@@ -68,11 +68,11 @@ func (b *pageBuilder) nextLogOffset() int64 {
 	reached := int64(address &^ NotLoadedBit)
 	switch {
 	case address == 0 && b.query.Newest:
-		return b.p.log.end() - 1
+		return b.p.log.offsetBefore(b.p.log.end())
 	case address == 0:
 		return b.p.nextLogOffset()
 	case b.query.Newest:
-		return reached - 1
+		return b.p.log.offsetBefore(reached)
 	default:
 		return max(reached+1, b.p.nextLogOffset())
 	}

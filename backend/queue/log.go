@@ -138,6 +138,8 @@ type messageLog struct {
 	lastSegment uint64
 	// recent has copies of the latest closed segments, the oldest first. These copies keep their records in memory.
 	recent []segment
+	// gaps are the offsets after start whose messages an operator has given up, in order (log_gaps.go).
+	gaps []LogRange
 	// readers are the partitions that read the log, in order.
 	readers []PartitionID
 }
@@ -273,11 +275,13 @@ func (l *messageLog) removeFirst() {
 	}
 	l.segments.removeFirst()
 	l.recent = slices.DeleteFunc(slices.Clone(l.recent), func(seg segment) bool { return seg.position < l.start() })
+	l.forgetGapsBeforeStart()
 }
 
 // segmentAt returns the segment with the message at offset. ok is false if the log does not have that offset. inMemory
-// is true if all replicas have the segment's records in memory.
+// is true if all replicas have the segment's records in memory. For an offset in a gap, it returns the next segment.
 func (l *messageLog) segmentAt(offset int64) (found segment, inMemory, ok bool) {
+	offset = l.skipGap(offset)
 	if offset < l.start() || offset >= l.end() {
 		return segment{}, false, false
 	}

@@ -82,6 +82,7 @@ func (s *State) detachFromLog(p *partition) {
 		for _, reader := range l.readers {
 			s.markChanged(reader)
 		}
+		l.gaps = nil
 	}
 	if len(l.readers) == 0 {
 		delete(s.logs, l.id)
@@ -113,14 +114,14 @@ func (p *partition) seek(toMs int64) {
 
 // nextLogOffset returns the offset of the next message to load. It is above p.logOffset if the log has removed unread
 // messages.
-func (p *partition) nextLogOffset() int64 { return max(p.logOffset, p.log.start()) }
+func (p *partition) nextLogOffset() int64 { return p.log.skipGap(max(p.logOffset, p.log.start())) }
 
 // lag returns how many messages of the log the partition has not loaded.
 func (p *partition) lag() int {
 	if p.log == nil {
 		return 0
 	}
-	return int(p.log.end() - p.nextLogOffset())
+	return int(p.log.messagesBetween(p.nextLogOffset(), p.log.end()))
 }
 
 // notInFlight returns how many messages in memory are visible or delayed: all except those that are moving to another

@@ -9,6 +9,8 @@ import (
 // This file writes message logs (log.go) to a snapshot, and restores them. A snapshot is a sequence of records
 // (snapshot.go). A log has one record for itself, and then one for each of its segments (batches of messages).
 //
+// After a gap (log_gaps.go), the log's own record comes again, with the offset at which the log continues.
+//
 // For a segment that is on disk, the snapshot usually has only a reference. But for the log's recent segments it
 // includes the encoded messages (the field segment.records), because receives rely on finding these in memory on every
 // replica.
@@ -22,17 +24,22 @@ func (l *messageLog) capture() messageLog {
 		closedEnd:   l.closedEnd,
 		lastSegment: l.lastSegment,
 		recent:      slices.Clone(l.recent),
+		gaps:        l.gaps,
 	}
 }
 
 // write adds the log to a snapshot. onDisk is true if the slot stores closed segments on disk, so that a reference is
 // enough for them.
 func (l *messageLog) write(out *chunkWriter, onDisk bool) {
-	out.encode(recordLog, 4, func(w *msgpack.Writer) {
-		l.id.encode(w) // two of the four values
-		w.Int64(l.start())
-		w.Uint64(l.lastSegment)
-	})
+	continueAt := func(offset int64) {
+		out.encode(recordLog, 4, func(w *msgpack.Writer) {
+			l.id.encode(w) // two of the four values
+			w.Int64(offset)
+			w.Uint64(l.lastSegment)
+		})
+	}
+	continueAt(l.start())
+	gaps := l.gaps
 	l.segments.ascend(func(seg segment) bool {
 		closed := !seg.isActive()
 		referenceOnly := onDisk && closed
@@ -42,6 +49,10 @@ func (l *messageLog) write(out *chunkWriter, onDisk bool) {
 			referenceOnly = false
 		}
 		seg.write(out, referenceOnly)
+		if closed && len(gaps) > 0 && gaps[0].From == seg.position+int64(seg.messages) {
+			continueAt(gaps[0].To)
+			gaps = gaps[1:]
+		}
 		return true
 	})
 }
@@ -54,6 +65,9 @@ func (rs *restorer) readLog(r *msgpack.Reader) {
 	lastSegment := r.Uint64()
 	switch {
 	case r.Err() != nil:
+	case rs.partition == nil && rs.log != nil && rs.log.id == id && rs.log.mayContinueAt(start):
+		rs.log.addGap(LogRange{From: rs.log.closedEnd, To: start})
+		rs.log.closedEnd = start
 	case rs.partition != nil || rs.state.logs[id] != nil || start < 0:
 		r.Fail("log %v at %d comes twice, or after a partition", id, start)
 	default:
@@ -61,6 +75,12 @@ func (rs *restorer) readLog(r *msgpack.Reader) {
 		rs.log = &messageLog{id: id, segments: segments, closedEnd: start, lastSegment: lastSegment}
 		rs.state.logs[id] = rs.log
 	}
+}
+
+// mayContinueAt reports whether a log that is being restored can have a gap up to offset. A gap follows a closed
+// segment.
+func (l *messageLog) mayContinueAt(offset int64) bool {
+	return l.segments.closed.Len() > 0 && l.segments.active.messages == 0 && offset > l.closedEnd
 }
 
 // addLogSegment appends a segment to the log that is being restored.

@@ -35,6 +35,7 @@
 //	openfiles.go   a cache of open files
 //	reads.go       timeouts for reads that hang
 //	check.go       the background scan for damage
+//	suspects.go    verifying chosen segments soon
 //	lostfiles.go   files that were deleted, truncated or replaced
 //	damaged.go     reading a damaged segment as far as possible
 //	combine.go     combining damaged copies from several hosts

@@ -69,8 +69,13 @@ func (s *Server) lost(call *rpc.Call, q *backend.LostRequest) (*backend.LostResp
 	if err != nil {
 		return nil, err
 	}
-	segments, err := target.LostSegments(call.Context(), q.Partition, q.Segment)
-	return &backend.LostResponse{Segments: segments}, remoteError(target, err)
+	var response backend.LostResponse
+	if q.Segment == backend.AllSegments {
+		response.Segments, response.Next, err = target.ListLost(call.Context(), q.Partition, q.After)
+	} else {
+		response.Segments, err = target.SalvageLost(call.Context(), q.Partition, q.Segment)
+	}
+	return &response, remoteError(target, err)
 }
 
 func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUpResponse, error) {

@@ -155,6 +155,9 @@ func (s *Slot) handleDamagedQuery(ctx context.Context, segment *queue.Segment) [
 func (s *Slot) localDamagedCopy(ctx context.Context, segment *queue.Segment) ([]byte, copyState) {
 	s.mu.Lock()
 	records, inState := s.state.HasSegment(segment)
+	if records == nil {
+		records = s.state.RecentLogRecords(segment)
+	}
 	s.mu.Unlock()
 	if records != nil { // still in memory
 		return records, copyFinal

@@ -132,7 +132,7 @@ func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Text, "messages, due from 2000-01-01T")
 		require.NotContains(t, problems[0].Text, "consumers")
-		lost, err := s.LostSegments(t.Context(), partition, 0)
+		lost, _, err := s.ListLost(t.Context(), partition, 0)
 		require.NoError(t, err)
 		require.Len(t, lost, 1)
 		require.Equal(t, damaged.ID.Number, lost[0].Segment)

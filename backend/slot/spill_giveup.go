@@ -1,15 +1,18 @@
 package slot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
-	"chasqui/node/health"
+	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // A backlog on disk is reloaded in order. So a segment (a batch of messages) that is damaged on all hosts blocks the
@@ -21,45 +24,118 @@ import (
 //   - it has not had an intact copy since its process started. If it has, its Raft log may still have the messages, or
 //     a restart may make the file readable again.
 
-// LostSegments lists the lost segments of a partition, up to backend.LostMax of them. A segment is lost if no member
-// has an intact copy. A segment that the members can still supply is repaired, and is not listed.
+// lostPageTime is about how long one call of ListLost reads and repairs segments. It is far below the RPC's timeout,
+// because the last segment of a page may wait for members that do not respond.
+const lostPageTime = 3 * time.Second
+
+var errPartitionMigrates = errors.New("the partition is migrating to another slot; try again when that has ended")
+
+// ListLost returns a page of the lost segments of a partition, and of the message log that it owns. A segment is lost
+// if no member has an intact copy. ListLost reads every segment, so it also finds damage that nobody has noticed yet. A
+// segment that the members can still supply is repaired, and is not listed. ListLost fails on a follower.
 //
-// Unless number is backend.AllSegments, LostSegments examines only the segment with that number, and the result
-// includes its readable messages. LostSegments fails on a follower.
-func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
-	if err := s.replica.ReadBarrier(ctx); err != nil {
+// The segments come in the order of their numbers, starting above after. next is the value of after for the next page,
+// or 0 if there is none.
+func (s *Slot) ListLost(ctx context.Context, id queue.PartitionID, after uint64) (lost []backend.LostSegment,
+	next uint64, err error) {
+	lists, salvage, err := s.currentSegments(ctx, id)
+	if err != nil {
+		return nil, 0, err
+	}
+	var segments []queue.LinkedSegment
+	for segment := range lists.Linked() {
+		if lostNumber(segment.ID) > after {
+			segments = append(segments, segment)
+		}
+	}
+	// A segment refers only to bodies in segments with lower numbers. So it is known whether those are lost by the time
+	// that its messages are counted.
+	slices.SortFunc(segments, func(a, b queue.LinkedSegment) int {
+		return cmp.Compare(lostNumber(a.ID), lostNumber(b.ID))
+	})
+
+	began := s.host.Clock.Now()
+	for i := range segments {
+		if i > 0 && (len(lost) == backend.LostPageMax || node.Since(s.host.Clock, began) >= lostPageTime) {
+			return lost, lostNumber(segments[i-1].ID), nil
+		}
+		description, err := s.describeLost(ctx, salvage, &segments[i])
+		if err != nil {
+			return nil, 0, err
+		}
+		if description != nil {
+			description.Found = nil
+			lost = append(lost, *description)
+		}
+	}
+	return lost, 0, nil
+}
+
+// SalvageLost describes one segment that ListLost has returned, with its readable messages. The result is empty if the
+// segment is not lost. SalvageLost fails on a follower.
+func (s *Slot) SalvageLost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
+	lists, salvage, err := s.currentSegments(ctx, id)
+	segment := findSegment(lists, number)
+	if err != nil || segment == nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	salvage, ok := s.state.Salvage(id) // a copy of the partition, with which damaged segments can be decoded
-	s.mu.Unlock()
-	if !ok { // the partition has never been used, or is migrating to another slot
-		return nil, nil
+	description, err := s.describeLost(ctx, salvage, segment)
+	if description == nil {
+		return nil, err
 	}
+	return []backend.LostSegment{*description}, nil
+}
 
-	var lost []backend.LostSegment
-	for _, segment := range s.unreadableSegments(id, number) {
-		damaged, err := s.recoverSegment(ctx, &segment)
-		if err != nil {
-			return nil, err
-		}
-		if damaged == nil { // repaired
-			continue
-		}
-		readable := s.readableMessages(ctx, salvage, &segment, damaged.copies)
-		description := backend.LostSegment{
-			Segment: segment.ID.Number, Messages: segment.Messages, OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
-			Readable: len(readable), PossibleHolders: damaged.describeHolders(),
-		}
-		if number != backend.AllSegments {
-			description.Found = readable
-		}
-		lost = append(lost, description)
-		if len(damaged.possibleHolders) > 0 { // hosts that have not made all three confirmations above
-			break // each further segment could wait for the timeout of an unreachable host
+// currentSegments is a linearizable read of the segments of a partition and its message log. salvage is a copy of the
+// partition, with which damaged segments can be decoded. There are no segments if the slot lacks the partition.
+func (s *Slot) currentSegments(ctx context.Context, id queue.PartitionID) (lists queue.SegmentLists,
+	salvage queue.Salvage, err error) {
+	if err := s.replica.ReadBarrier(ctx); err != nil {
+		return nil, salvage, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lists, migrating := s.state.SegmentsOf(id)
+	if migrating {
+		return nil, salvage, errPartitionMigrates
+	}
+	salvage, _ = s.state.Salvage(id)
+	return lists, salvage, nil
+}
+
+// lostNumber returns the number by which operators name a segment of a partition.
+func lostNumber(id queue.SegmentID) uint64 {
+	if id.OfLog() {
+		return id.Number | backend.LogSegmentBit
+	}
+	return id.Number
+}
+
+// findSegment returns the segment with a lostNumber, or nil.
+func findSegment(lists queue.SegmentLists, number uint64) *queue.LinkedSegment {
+	for segment := range lists.Linked() {
+		if lostNumber(segment.ID) == number {
+			return &segment
 		}
 	}
-	return lost, nil
+	return nil
+}
+
+// describeLost describes a segment, with its readable messages. It returns nil if the segment is not lost.
+func (s *Slot) describeLost(ctx context.Context, salvage queue.Salvage,
+	segment *queue.LinkedSegment) (*backend.LostSegment, error) {
+	damaged, err := s.recoverSegment(ctx, &segment.Segment)
+	if damaged == nil {
+		return nil, err
+	}
+	var readable []queue.Peeked
+	if len(damaged.copies) > 0 {
+		readable = s.readableMessages(ctx, salvage, &segment.Segment, damaged.copies)
+	}
+	return &backend.LostSegment{
+		Segment: lostNumber(segment.ID), Messages: segment.MessagesWithBodies(s.hasBodies), OldestMs: segment.OldestMs,
+		NewestMs: segment.NewestMs, Readable: len(readable), PossibleHolders: damaged.describeHolders(), Found: readable,
+	}, nil
 }
 
 // readableMessages returns the messages that can still be read, with their bodies, from damaged copies of a segment.
@@ -77,40 +153,13 @@ func (s *Slot) readableMessages(ctx context.Context, salvage queue.Salvage, segm
 	return messages
 }
 
-// unreadableSegments returns up to backend.LostMax segments of a partition that this host cannot read. Unless number is
-// backend.AllSegments, it considers only the segment with that number.
-//
-// Only one segment is really read: the one with that number, or else the first, for which consumers are waiting. For
-// the others, the function relies on the damage that the store has found so far.
-func (s *Slot) unreadableSegments(id queue.PartitionID, number uint64) (found []queue.Segment) {
-	wantsOne := number != backend.AllSegments
-	isFirst := true
-	for segment := range s.stateSegments().All() {
-		if segment.ID.Partition != id || (wantsOne && segment.ID.Number != number) {
-			continue
-		}
-		var readable bool
-		if isFirst || wantsOne {
-			_, err := s.recordsOf(&segment)
-			readable = err == nil
-		} else {
-			readable = !s.isMissing(&segment)
-		}
-		isFirst = false
-		if readable {
-			continue
-		}
-		found = append(found, segment)
-		if len(found) == backend.LostMax {
-			break
-		}
-	}
-	return found
-}
-
-// recoverSegment fetches a segment from the other members, and writes it to disk. If they cannot supply an intact copy,
-// it returns their damaged copies, and no error.
+// recoverSegment makes sure that this host can read a segment. If necessary, it fetches the segment from the other
+// members, and writes it to disk. If they cannot supply an intact copy, it returns their damaged copies, and no error.
+// It returns nil if the state has dropped the segment meanwhile.
 func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*damagedSegment, error) {
+	if _, err := s.recordsOf(segment); err == nil || !s.stillNeeds(segment) {
+		return nil, nil
+	}
 	records, err := s.fetchSegment(ctx, segment)
 	var damaged *damagedSegment
 	switch {
@@ -124,6 +173,14 @@ func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*dam
 	return nil, s.put([]queue.Segment{intact})
 }
 
+// stillNeeds reports whether the current state has a segment.
+func (s *Slot) stillNeeds(segment *queue.Segment) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.state.HasSegment(segment)
+	return ok
+}
+
 // GiveUp discards the segment with the given number, so that its partition can continue without it. operator is who has
 // requested that, for the server log. GiveUp fails on a follower.
 //
@@ -131,21 +188,30 @@ func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*dam
 // is readable or could be repaired, GiveUp discards nothing and returns zero values.
 func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	operator string) (messages int, refusal string, err error) {
-	if err := s.replica.ReadBarrier(ctx); err != nil {
+	lists, _, err := s.currentSegments(ctx, id)
+	segment := findSegment(lists, number)
+	if err != nil || segment == nil {
 		return 0, "", err
 	}
-	unreadable := s.unreadableSegments(id, number)
-	if len(unreadable) == 0 {
-		return 0, "", nil
-	}
-	segment := &unreadable[0]
-	damaged, err := s.recoverSegment(ctx, segment)
+	damaged, err := s.recoverSegment(ctx, &segment.Segment)
 	if err != nil || damaged == nil {
 		return 0, "", err
 	}
 	if len(damaged.possibleHolders) > 0 {
-		return 0, strings.Join(damaged.describeHolders(), "; "), nil
+		return 0, "hosts may still have it: " + strings.Join(damaged.describeHolders(), "; "), nil
 	}
+	s.mu.Lock()
+	level := s.state.Level()
+	s.mu.Unlock()
+	if segment.ID.OfLog() && level < feature.LogGaps {
+		return 0, "the messages of a log can be given up only after the upgrade of all hosts; until then, use " +
+			"\"chasqui log seek\" to skip them", nil
+	}
+	// Those of its messages whose bodies were given up before have been counted then.
+	countedBefore := segment.Messages - segment.MessagesWithBodies(func(id queue.SegmentID) bool {
+		_, exists := s.bodySegment(id)
+		return exists
+	})
 
 	payload := &queue.GiveUp{Segment: segment.ID.Number, Sum: segment.Sum}
 	command := queue.Command{Partition: id, Kind: queue.KindGiveUp, GiveUp: payload}
@@ -158,42 +224,13 @@ func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 		return 0, fmt.Sprintf("the slot rejected it: %v", result.Code), nil
 	}
 
+	messages = max(0, result.GivenUp-countedBefore)
+	s.noteGivenUp(segment.ID)
 	account, name := s.QueueOf(id)
-	s.host.Problems.Clear(health.MessagesMissing, account+"/"+name)
 	s.host.Log.Warn("an operator gave up messages that no host can read", "operator", operator, "slot", s.number,
-		"account", account, "queue", name, "partition", id.String(), "run", segment.ID.Number, "messages", segment.Messages,
-		"from", formatTime(segment.OldestMs), "to", formatTime(segment.NewestMs))
-	return result.GivenUp, "", nil
-}
-
-// reportLostSegment warns operators of a segment that no host can read. If err is a *damagedSegment, the warning lists
-// the hosts that may still have an intact copy.
-func (s *Slot) reportLostSegment(segment *queue.Segment, err error) {
-	account, name := s.QueueOf(segment.ID.Owner())
-	timesAre := "sent"
-	if segment.Delayed() {
-		timesAre = "due"
-	}
-	text := fmt.Sprintf("%d messages, %s from %s to %s, are damaged or missing on all reachable hosts",
-		segment.Messages, timesAre, formatTime(segment.OldestMs), formatTime(segment.NewestMs))
-
-	// A message log files its segments under a special partition ID. Owner returns the ordinary ID.
-	ofMessageLog := segment.ID.Owner() != segment.ID.Partition
-	switch {
-	case ofMessageLog:
-		text += "; it is a log: consumer groups that are blocked by them continue after \"chasqui log seek\" to a later time"
-	case segment.IsBodySegment():
-		text += ", and will block consumers that reach them"
-	case !segment.Delayed(): // delayed messages block no other messages
-		text += ", and are blocking consumers"
-	}
-
-	var damaged *damagedSegment
-	if errors.As(err, &damaged) && len(damaged.possibleHolders) > 0 {
-		text += ". " + strings.Join(damaged.describeHolders(), "; ")
-	}
-	// describeSetAside names the directories with older copies of this replica, which may still have the messages.
-	s.host.Problems.Note(health.MessagesMissing, account+"/"+name, text+s.describeSetAside())
+		"account", account, "queue", name, "partition", segment.ID.Partition.String(), "run", segment.ID.Number,
+		"messages", messages, "from", formatTime(segment.OldestMs), "to", formatTime(segment.NewestMs))
+	return messages, "", nil
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }

@@ -120,7 +120,7 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	at := leaderOf(t, slots)
 	leader = slots[at]
 	number := damaged[0].ID.Number
-	lost, err := leader.LostSegments(t.Context(), partition, number)
+	lost, err := leader.SalvageLost(t.Context(), partition, number)
 	require.NoError(t, err)
 	require.Len(t, lost, 1)
 	require.Empty(t, lost[0].PossibleHolders)

@@ -131,16 +131,16 @@ func (s *Slot) setAside(ctx context.Context, senderSums map[queue.SegmentID]uint
 	})
 }
 
-// describeSetAside returns a sentence to append to the warning about a missing segment. It tells operators where this
-// host has set copies aside. It is "" if there are none.
-func (s *Slot) describeSetAside() string {
+// describeSetAside returns a note for the warning about missing segments. It tells operators where this host has set
+// copies aside. There is no note if it has set none aside.
+func (s *Slot) describeSetAside() (notes []string) {
 	dirs, err := s.replica.DirsSetAside()
 	if err != nil {
-		return ". The data directory cannot be searched for older copies: " + err.Error()
+		return []string{"the data directory cannot be searched for older copies: " + err.Error()}
 	}
 	if len(dirs) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf(". \"chasqui export\" may find them in %s on %s", strings.Join(dirs, " or "),
-		s.replica.Name().HostID())
+	return []string{fmt.Sprintf("\"chasqui export\" may find them in %s on %s", strings.Join(dirs, " or "),
+		s.replica.Name().HostID())}
 }

@@ -68,7 +68,7 @@ func TestLostSegmentsStopNoOtherQueue(t *testing.T) {
 	folders, err := slots[behind].replica.DirsSetAside()
 	require.NoError(t, err)
 	require.Len(t, folders, 1)
-	require.Contains(t, slots[behind].describeSetAside(), folders[0])
+	require.Contains(t, slots[behind].describeSetAside()[0], folders[0])
 	require.Equal(t, 30, messagesIn(t, disks[behind], folders[0]), "the follower's copies are kept")
 
 	stop[at]()

@@ -120,20 +120,15 @@ func (s *Slot) repair(ctx context.Context) {
 func (s *Slot) recordUnavailable(unavailable []unavailableSegment, hasLeader bool) (unreachableBytes int64) {
 	previous := s.previouslyUnavailable
 	s.previouslyUnavailable = map[queue.SegmentID]bool{}
-	unreadable := 0
-	for i, u := range unavailable {
+	for _, u := range unavailable {
 		s.previouslyUnavailable[u.segment.ID] = true
 		if !u.allResponded {
 			unreachableBytes += int64(u.segment.Size)
 		}
-		if hasLeader && previous[u.segment.ID] {
-			unreadable += u.segment.Messages
-			// Warn only of the first combinesMax segments. Only for these has the copier also tried its last resort, which is to
-			// combine the intact parts of damaged copies.
-			if i < combinesMax {
-				s.reportLostSegment(&u.segment, u.err)
-			}
-		}
+	}
+	unreadable := 0
+	if hasLeader {
+		unreadable = s.reportUnavailable(unavailable, func(id queue.SegmentID) bool { return previous[id] })
 	}
 	s.unreadableMessages.Store(int64(unreadable))
 	return unreachableBytes

@@ -13,11 +13,13 @@ type Details struct {
 	Hosts []string
 	// Link is set for LinkBroken.
 	Link Link
+	// Loss is set for MessagesMissing. It must not be changed.
+	Loss *Loss
 }
 
 // IsZero reports whether there are no details.
 func (d Details) IsZero() bool {
-	return d.Failure == RequestFailure{} && len(d.Hosts) == 0 && d.Link == Link{}
+	return d.Failure == RequestFailure{} && len(d.Hosts) == 0 && d.Link == Link{} && d.Loss == nil
 }
 
 // Share is the fraction of requests that fail. It is coarse, so that several frontends report the same value.

@@ -56,10 +56,15 @@ type List struct {
 	level func() int
 }
 
-// key tells problems apart: there is one of each code and subject.
+// key tells problems apart: there is one of each code and subject, and for MessagesMissing one for each slot.
 type key struct {
 	code    Code
 	subject string
+	slot    uint16
+}
+
+func keyOf(p *Problem) key {
+	return key{code: p.Code, subject: sanitize(p.Subject, SubjectMax), slot: p.Details.lossSlot()}
 }
 
 type entry struct {
@@ -141,7 +146,7 @@ func (l *List) Clear(code Code, subject string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.present, key{code, sanitize(subject, SubjectMax)})
+	delete(l.present, keyOf(&Problem{Code: code, Subject: subject}))
 }
 
 // Replace makes the list hold exactly these problems. A problem that was there before keeps its beginning; a new one
@@ -156,7 +161,7 @@ func (l *List) Replace(problems []Problem) {
 	l.present = make(map[key]*entry, len(problems))
 	for _, p := range problems {
 		e := l.add(p, now.Add(-p.Age))
-		if old := before[key{p.Code, sanitize(p.Subject, SubjectMax)}]; old != nil {
+		if old := before[keyOf(&p)]; old != nil {
 			e.since = old.since
 		}
 	}
@@ -164,7 +169,7 @@ func (l *List) Replace(problems []Problem) {
 
 // add returns the entry of a problem, which began at since if it is new. l.mu is held.
 func (l *List) add(p Problem, since time.Time) *entry {
-	k := key{p.Code, sanitize(p.Subject, SubjectMax)}
+	k := keyOf(&p)
 	e := l.present[k]
 	if e == nil {
 		e = &entry{since: since}
@@ -219,7 +224,7 @@ func (l *List) Has(code Code, subject string) bool {
 	defer l.mu.Unlock()
 	now := l.now()
 	l.expire(now)
-	e := l.present[key{code, sanitize(subject, SubjectMax)}]
+	e := l.present[keyOf(&Problem{Code: code, Subject: subject})]
 	return e != nil && e.hasLasted(code, now)
 }
 
@@ -232,7 +237,7 @@ func (e *entry) hasLasted(code Code, now time.Time) bool {
 
 func compare(a, b Problem) int {
 	return cmp.Or(a.Code.Severity().Compare(b.Code.Severity()), cmp.Compare(a.Code, b.Code),
-		cmp.Compare(a.Subject, b.Subject))
+		cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Details.lossSlot(), b.Details.lossSlot()))
 }
 
 // sanitize truncates a text and replaces its control characters. The text may quote a client, and must not control a

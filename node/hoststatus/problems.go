@@ -1,6 +1,7 @@
 package hoststatus
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ type Problems []health.Problem
 const (
 	problemFields = 4
 	codeMax       = 64
-	// hostsMax bounds health.Details.Hosts generously: a Raft group has at most a handful of members.
+	// hostsMax bounds health.Details.Hosts and health.Loss.Notes generously: a Raft group has only a handful of members.
 	hostsMax = 64
 )
 
@@ -45,10 +46,27 @@ func (p *Problems) Fields(f *msgpack.Fields) {
 }
 
 func detailsFields(f *msgpack.Fields, d *health.Details) {
-	f.Begin(5)
+	optional := f.Begin(5, d.Loss != nil)
 	msgpack.Number(f, &d.Failure.Share, uint64(health.ShareAll))
 	f.Cut(&d.Failure.Cause, health.TextMax)
 	msgpack.List(f, &d.Hosts, hostsMax, func(f *msgpack.Fields, id *string) { f.Cut(id, textMax) })
 	f.Cut(&d.Link.From, textMax)
 	f.Cut(&d.Link.To, textMax)
+	if optional > 0 {
+		if f.Reads() {
+			d.Loss = new(health.Loss)
+		}
+		lossFields(f, d.Loss)
+	}
+}
+
+func lossFields(f *msgpack.Fields, l *health.Loss) {
+	f.Begin(7)
+	msgpack.Number(f, &l.Slot, math.MaxUint16)
+	f.Int(&l.Messages)
+	f.Int(&l.Delayed)
+	f.Int64(&l.OldestMs)
+	f.Int64(&l.NewestMs)
+	f.Bool(&l.Incomplete)
+	msgpack.List(f, &l.Notes, hostsMax, func(f *msgpack.Fields, note *string) { f.Cut(note, health.TextMax) })
 }

@@ -83,6 +83,17 @@ func snapshotsSince(t *testing.T, data string, since time.Time) (replicas int) {
 	return replicas
 }
 
+// awaitSnapshots waits until some replicas have a new snapshot. What the Raft log has after the latest one is not lost.
+func awaitSnapshots(t *testing.T, data string, replicas int) {
+	t.Helper()
+	require.Contains(t, drill.RunCommand(t, "queue create others"), "/others")
+	since := time.Now()
+	require.Eventually(t, func() bool {
+		require.NotContains(t, drill.RunCommand(t, "msg send others x"), "error")
+		return snapshotsSince(t, data, since) >= replicas
+	}, drill.Patience, time.Millisecond)
+}
+
 // flip damages one byte of a copy.
 func (c *storedCopy) flip(t *testing.T, at int) {
 	t.Helper()
@@ -124,12 +135,7 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 		return len(runs) > 20
 	}, drill.Patience, 100*time.Millisecond)
 	require.Contains(t, drill.RunCommand(t, "queue give-up orders"), "no messages of orders are known to be lost")
-	require.Contains(t, drill.RunCommand(t, "queue create others"), "/others")
-	since := time.Now()
-	require.Eventually(t, func() bool { // what the log behind the latest snapshot has is not lost
-		require.NotContains(t, drill.RunCommand(t, "msg send others x"), "error")
-		return snapshotsSince(t, command.Data, since) >= 3
-	}, drill.Patience, time.Millisecond)
+	awaitSnapshots(t, command.Data, 3)
 	s.Stop()
 
 	runs = storedRuns(t, command.Data, 3)
@@ -179,5 +185,61 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 		return received >= messages-10
 	}, drill.Patience, 10*time.Millisecond)
 	require.Equal(t, messages-10, received)
+	s.Stop()
+}
+
+// All hosts lose all files of a queue with two partitions. The status and the command name the same number, and one run
+// of the command gives all of them up.
+func TestAllLostMessagesAreCountedAndGivenUpAtOnce(t *testing.T) {
+	if !drill.LongBesideOthers(t) {
+		return
+	}
+	t.Setenv(drill.ProgramVariable, "1")
+	t.Setenv("CHASQUI_OPEN_MESSAGES", "40")
+	t.Setenv("CHASQUI_RUN_MESSAGES", "10")
+	t.Setenv("CHASQUI_SNAPSHOT_ENTRIES", "10")
+	command := drill.UpOf(t, "--slots=1")
+	s := drill.StartSystem(t, command.Listen, command.RunUntil)
+	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
+	t.Setenv("CHASQUI_DATA", command.Data)
+	require.Contains(t, drill.RunCommand(t, "queue create orders ChasquiPartitions=2"), "/orders")
+	const messages = 1000
+	require.Contains(t, drill.RunCommand(t, "msg send orders --lines <<"+strings.Repeat(" order-", messages)), "sent 1000")
+	require.Eventually(t, func() bool { return len(storedRuns(t, command.Data, 3)) > 40 }, drill.Patience,
+		100*time.Millisecond)
+	awaitSnapshots(t, command.Data, 3)
+	s.Stop()
+	files, err := filepath.Glob(filepath.Join(command.Data, "backend-*", datadir.Snapshots, "*", "*.runs"))
+	require.NoError(t, err)
+	for _, file := range files {
+		require.NoError(t, os.Remove(file))
+	}
+
+	s = drill.StartSystem(t, command.Listen, command.RunUntil)
+	var lost int
+	require.Eventually(t, func() bool {
+		_, refusal, _ := strings.Cut(drill.RunCommand(t, "queue give-up orders"), "nothing has changed. ")
+		_, err := fmt.Sscanf(refusal, "%d messages of orders would be lost", &lost)
+		return err == nil
+	}, drill.Patience, 100*time.Millisecond)
+	require.Greater(t, lost, messages/2)
+	require.Eventually(t, func() bool {
+		r, _ := drill.RunStatus(t, "--data", command.Data)
+		var texts []string
+		for _, p := range r.Problems {
+			if p.Code == health.MessagesMissing {
+				texts = append(texts, p.Text)
+			}
+		}
+		return len(texts) == 1 && strings.HasPrefix(texts[0], fmt.Sprint(lost, " messages,"))
+	}, drill.Patience, 500*time.Millisecond)
+	require.NotContains(t, drill.RunCommand(t, "queue give-up orders --yes"), "error")
+
+	received := 0
+	require.Eventually(t, func() bool {
+		received += strings.Count(drill.RunCommand(t, "msg receive orders -n 100 --delete --wait 1s"), "order-")
+		return received >= messages-lost
+	}, drill.Patience, 10*time.Millisecond)
+	require.Equal(t, messages-lost, received)
 	s.Stop()
 }

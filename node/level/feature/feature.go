@@ -27,6 +27,10 @@ const (
 	ErrorDetails = 13
 	// ProblemDetails adds the details of a health problem to its text, as fields.
 	ProblemDetails = 13
+	// LostPages makes a slot list the lost segments of a partition in pages, and include those of its message log.
+	LostPages = 13
+	// LogGaps lets an operator give up a segment of a message log.
+	LogGaps = 13
 	// CopyStates makes a replica report the state of its copy of a segment as a number.
 	CopyStates = 13
 	// UnreplicatedTexts keeps the catalog's explanations out of its replicated state.

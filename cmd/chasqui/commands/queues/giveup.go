@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,14 +34,15 @@ type giveUpCommand struct {
 // Help is shown by chasqui queue give-up --help.
 func (*giveUpCommand) Help() string {
 	return `Use this command only if "chasqui status" shows the problem messages-missing. Long backlogs are stored on
-disk, in parts of up to 512 messages. If no host can read the next part, consumers are blocked. This command lets the
-queue continue without that part. For messages with long delays, the times in the output are their due times.
+disk, in parts of up to 512 messages. If no host can read the next part, consumers are blocked. This command reads the
+whole backlog, and lets the queue continue without all such parts. For a log, its consumer groups continue too. For
+messages with long delays, the times in the output are their due times.
 
 Without --yes, the command only shows what would be lost. It refuses to run while any host may still have the messages:
-a host that is not responding, or one that has had them since its last start. Start or restart such a host first.
+a host that is not responding, or one that has had them since its last start. Start or restart such a host first. It
+exits with 0 only if no lost messages are left in the queue.
 
 The --save file gets one message per line. These messages are not verified, so inspect them before you resend them.
-Then run the command again, because other parts may be damaged too.
 
 Examples:
 
@@ -51,12 +53,14 @@ Examples:
 
 // lostLine is a part of a backlog that no host has whole.
 type lostLine struct {
-	Partition int       `json:"partition"`
-	Part      uint64    `json:"part"`
-	Messages  int       `json:"messages"`
-	Readable  int       `json:"readable"`
-	Oldest    time.Time `json:"oldest"`
-	Newest    time.Time `json:"newest"`
+	Partition int    `json:"partition"`
+	Part      uint64 `json:"part"`
+	// Log says that the part belongs to the queue's log, which numbers its parts separately.
+	Log      bool      `json:"log,omitempty"`
+	Messages int       `json:"messages"`
+	Readable int       `json:"readable"`
+	Oldest   time.Time `json:"oldest"`
+	Newest   time.Time `json:"newest"`
 	// PossibleHolders say which hosts may yet have the messages, and why.
 	PossibleHolders []string `json:"hopes"`
 	// Saved is how many messages are in the file. Those that no frontend could open are not.
@@ -65,104 +69,210 @@ type lostLine struct {
 	GivenUp int `json:"given_up"`
 }
 
-// giveUpTimeout bounds the command. The leaders of the slots may wait for hosts that do not answer.
-const giveUpTimeout = 2 * time.Minute
+// segment returns the number by which the slot knows the part.
+func (l *lostLine) segment() uint64 {
+	if l.Log {
+		return l.Part | backend.LogSegmentBit
+	}
+	return l.Part
+}
+
+// add adds the numbers of another part.
+func (l *lostLine) add(other *lostLine) {
+	if l.Oldest.IsZero() || other.Oldest.Before(l.Oldest) {
+		l.Oldest = other.Oldest
+	}
+	if other.Newest.After(l.Newest) {
+		l.Newest = other.Newest
+	}
+	l.Messages += other.Messages
+	l.Readable += other.Readable
+	l.Saved += other.Saved
+	l.GivenUp += other.GivenUp
+	for _, holder := range other.PossibleHolders {
+		if !slices.Contains(l.PossibleHolders, holder) {
+			l.PossibleHolders = append(l.PossibleHolders, holder)
+		}
+	}
+}
+
+// lostReport is the output of the command.
+type lostReport struct {
+	Queue string `json:"queue"`
+	// Messages is the sum over Lost. Complete is false if a host of an earlier release has listed only the first parts.
+	Messages int        `json:"messages"`
+	Complete bool       `json:"complete"`
+	Lost     []lostLine `json:"lost"`
+}
+
+// findLost lists the lost parts of a queue.
+func findLost(ctx context.Context, client *partitions.Client, record *catalog.Queue) (*lostReport, error) {
+	lost, err := client.LostSegments(ctx, record)
+	if err != nil {
+		return nil, err
+	}
+	report := &lostReport{Queue: record.Name, Complete: true, Lost: make([]lostLine, len(lost))}
+	for i := range lost {
+		l := &lost[i]
+		report.Lost[i] = lostLine{
+			Partition: l.Partition, Part: l.Segment &^ backend.LogSegmentBit, Log: l.Segment&backend.LogSegmentBit != 0,
+			Messages: l.Messages, Readable: l.Readable,
+			Oldest: time.UnixMilli(l.OldestMs).UTC(), Newest: time.UnixMilli(l.NewestMs).UTC(),
+			PossibleHolders: append([]string{}, l.PossibleHolders...),
+		}
+		report.Messages += l.Messages
+		report.Complete = report.Complete && !l.Unpaged
+	}
+	return report, nil
+}
+
+// count returns the number of lost messages in words.
+func (r *lostReport) count() string {
+	if !r.Complete {
+		return "at least " + cli.Count(r.Messages, "message")
+	}
+	return cli.Count(r.Messages, "message")
+}
+
+// show prints the report. The table has one row for each partition.
+func (r *lostReport) show(g *cli.Global, form string) error {
+	if len(r.Lost) == 0 {
+		return cli.Show(g.Stdout, form, r, nil, [][]string{{"no messages of " + r.Queue + " are known to be lost"}})
+	}
+	var rows [][]string
+	for rest := r.Lost; len(rest) > 0; {
+		sum := lostLine{Partition: rest[0].Partition}
+		parts := 0
+		for parts < len(rest) && rest[parts].Partition == sum.Partition {
+			sum.add(&rest[parts])
+			parts++
+		}
+		rest = rest[parts:]
+		rows = append(rows, []string{
+			strconv.Itoa(sum.Partition), strconv.Itoa(parts), strconv.Itoa(sum.Messages), strconv.Itoa(sum.Readable),
+			cli.TimeFor(g.Stdout, sum.Oldest), cli.TimeFor(g.Stdout, sum.Newest), strconv.Itoa(sum.Saved),
+			strconv.Itoa(sum.GivenUp),
+		})
+	}
+	header := []string{"PARTITION", "PARTS", "MESSAGES", "READABLE", "SENT FROM", "SENT TO", "SAVED", "GIVEN UP"}
+	return cli.Show(g.Stdout, form, r, header, rows)
+}
 
 // Run shows what is lost, and gives it up.
 func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		ctx, cancel := context.WithTimeout(ctx, giveUpTimeout)
-		defer cancel()
-		record, err := admin.Client.GetQueue(ctx, c.Account, c.Name)
-		if errors.Is(err, metadata.ErrNoSuchQueue) {
-			return cli.NotFound("account %s has no queue %s: chasqui queue ls lists its queues", c.Account, c.Name)
-		}
+		record, err := c.lookUp(ctx, admin, c.Name)
 		if err != nil {
 			return err
 		}
 		return admin.Reach(func(cache *metadata.Cache, hosts *backend.Client) error {
 			client := partitions.NewClient(admin.Host, cache, hosts)
 			defer client.Close()
-			lost, err := client.LostSegments(ctx, record)
+			report, err := findLost(ctx, client, record)
 			if err != nil {
 				return err
 			}
-			return c.decide(ctx, g, q, admin, hosts, record, lost)
+			if len(report.Lost) > 0 {
+				err = c.saveAndGiveUp(ctx, g, admin, hosts, record, report)
+				if err == nil {
+					err = c.checkNoneLeft(ctx, client, record)
+				}
+			}
+			if err == nil && record.IsGroup() {
+				err = c.checkLog(ctx, admin, client, record)
+			}
+			if err != nil && len(report.Lost) == 0 {
+				return err
+			}
+			return errors.Join(report.show(g, q.Output), err)
 		})
 	})
 }
 
-// decide shows what is lost, saves the rest, and gives up what is meant to be.
-func (c *giveUpCommand) decide(
-	ctx context.Context, g *cli.Global, q *Command, admin *access.Admin, hosts *backend.Client,
-	record *catalog.Queue, lost []partitions.LostSegment,
-) (err error) {
-	lines, messages, readable := make([]lostLine, len(lost)), 0, 0
-	var holders []string
-	for i := range lost {
-		l := &lost[i]
-		lines[i] = lostLine{
-			Partition: l.Partition, Part: l.Segment, Messages: l.Messages, Readable: l.Readable,
-			Oldest: time.UnixMilli(l.OldestMs).UTC(), Newest: time.UnixMilli(l.NewestMs).UTC(),
-			PossibleHolders: append([]string{}, l.PossibleHolders...),
-		}
-		messages, readable, holders = messages+l.Messages, readable+l.Readable, append(holders, l.PossibleHolders...)
+func (c *giveUpCommand) lookUp(ctx context.Context, admin *access.Admin, name string) (*catalog.Queue, error) {
+	ctx, cancel := context.WithTimeout(ctx, giveUpStepTimeout)
+	defer cancel()
+	record, err := admin.Client.GetQueue(ctx, c.Account, name)
+	if errors.Is(err, metadata.ErrNoSuchQueue) {
+		return nil, cli.NotFound("account %s has no queue %s: chasqui queue ls lists its queues", c.Account, name)
 	}
-	if len(lines) == 0 {
-		text := "no messages of " + c.Name + " are known to be lost"
-		if record.LogID != 0 {
-			text += ". It is a consumer group: to skip lost messages of its log, use chasqui log seek"
-		}
-		return cli.Show(g.Stdout, q.Output, c.output(lines), nil, [][]string{{text}})
+	return record, err
+}
+
+// giveUpStepTimeout bounds each request of the command. The whole command takes as long as its backlog needs.
+const giveUpStepTimeout = 2 * time.Minute
+
+// saveAndGiveUp saves the readable messages, and gives the lost parts up, as far as the flags and the hosts allow. It
+// notes in the report what it has done.
+func (c *giveUpCommand) saveAndGiveUp(ctx context.Context, g *cli.Global, admin *access.Admin, hosts *backend.Client,
+	record *catalog.Queue, report *lostReport) error {
+	var total lostLine
+	for i := range report.Lost {
+		total.add(&report.Lost[i])
 	}
-	var refusal error
-	switch {
-	case len(holders) > 0:
-		refusal = cli.Unavailable("nothing has changed, because hosts may still have the messages: %s",
-			strings.Join(holders, "; "))
-	case !c.Yes:
-		refusal = cli.Misused("nothing has changed. %s of %s would be lost, except for the %d that can still be "+
-			"read; add --save FILE --yes to proceed", cli.Count(messages, "message"), c.Name, readable)
-	case readable > 0 && c.Save == "":
-		refusal = cli.Misused("nothing has changed. %s can still be read: specify a new file with --save",
-			cli.Count(readable, "message"))
+	if len(total.PossibleHolders) > 0 {
+		return cli.Unavailable("nothing has changed. %s of %s cannot be read, but hosts may still have the messages: %s",
+			report.count(), c.Name, strings.Join(total.PossibleHolders, "; "))
 	}
-	if c.Save != "" && readable > 0 && len(holders) == 0 {
-		if err := c.save(ctx, g, admin, lines); err != nil {
+	if c.Save != "" && total.Readable > 0 {
+		if err := c.save(ctx, g, admin, report.Lost); err != nil {
 			return errors.Join(errors.New("nothing was given up"), err)
 		}
 	}
-	for i := range lost {
-		if refusal != nil {
-			break
-		}
-		var holder string
-		slot, id := record.Slots[lost[i].Partition], partitions.IDOf(record, lost[i].Partition)
-		if lines[i].GivenUp, holder, err = hosts.GiveUp(ctx, slot, id, lost[i].Segment); holder != "" {
-			refusal = cli.Unavailable("part %d of partition %d was not given up, because hosts may still have it: %s",
-				lost[i].Segment, lost[i].Partition, holder)
-		} else if err != nil {
-			refusal = err
-		}
+	switch {
+	case !c.Yes && total.Readable == 0:
+		return cli.Misused("nothing has changed. %s of %s would be lost, and none can still be read; add --yes to proceed",
+			report.count(), c.Name)
+	case !c.Yes:
+		return cli.Misused("nothing has changed. %s of %s would be lost, except for the %d that can still be read; "+
+			"add --save FILE --yes to proceed", report.count(), c.Name, total.Readable)
+	case total.Readable > 0 && c.Save == "":
+		return cli.Misused("nothing has changed. %s can still be read: specify a new file with --save",
+			cli.Count(total.Readable, "message"))
 	}
-	header := []string{"PARTITION", "PART", "MESSAGES", "READABLE", "SENT FROM", "SENT TO", "SAVED", "GIVEN UP"}
-	return errors.Join(cli.Show(g.Stdout, q.Output, c.output(lines), header, lostRows(g, lines)), refusal)
+
+	for i := range report.Lost {
+		l := &report.Lost[i]
+		givenUp, refusal, err := hosts.GiveUp(ctx, record.Slots[l.Partition], partitions.IDOf(record, l.Partition),
+			l.segment())
+		if err != nil {
+			return err
+		}
+		if refusal != "" {
+			return cli.Unavailable("part %d of partition %d was not given up: %s", l.Part, l.Partition, refusal)
+		}
+		l.GivenUp = givenUp
+	}
+	return nil
 }
 
-func (c *giveUpCommand) output(lines []lostLine) any {
-	return map[string]any{"queue": c.Name, "lost": lines}
+// checkNoneLeft returns an error if the queue still has lost parts, for example because more were damaged meanwhile.
+func (c *giveUpCommand) checkNoneLeft(ctx context.Context, client *partitions.Client, record *catalog.Queue) error {
+	left, err := findLost(ctx, client, record)
+	if err != nil {
+		return fmt.Errorf("the messages were given up, but it is unknown whether %s has lost others: %w", c.Name, err)
+	}
+	if len(left.Lost) > 0 {
+		return cli.Unavailable("%s of %s still cannot be read: run the command again", left.count(), c.Name)
+	}
+	return nil
 }
 
-func lostRows(g *cli.Global, lines []lostLine) (rows [][]string) {
-	for i := range lines {
-		l := &lines[i]
-		rows = append(rows, []string{
-			strconv.Itoa(l.Partition), strconv.FormatUint(l.Part, 10), strconv.Itoa(l.Messages),
-			strconv.Itoa(l.Readable), cli.TimeFor(g.Stdout, l.Oldest), cli.TimeFor(g.Stdout, l.Newest),
-			strconv.Itoa(l.Saved), strconv.Itoa(l.GivenUp),
-		})
+// checkLog returns an error if the log of a consumer group has lost parts. They concern all groups of the log, so the
+// operator must name the log.
+func (c *giveUpCommand) checkLog(ctx context.Context, admin *access.Admin, client *partitions.Client,
+	group *catalog.Queue) error {
+	name := group.Attributes.Log
+	log, err := c.lookUp(ctx, admin, name)
+	if err != nil {
+		return err
 	}
-	return rows
+	lost, err := findLost(ctx, client, log)
+	if err != nil || len(lost.Lost) == 0 {
+		return err
+	}
+	return cli.Misused("%s is a consumer group of the log %s, of which %s cannot be read: run chasqui queue give-up %[2]s",
+		c.Name, name, lost.count())
 }
 
 // save writes the messages that can still be read to a new file, and notes how many these are.
@@ -201,8 +311,10 @@ func (c *giveUpCommand) salvage(
 		return nil, 0, nil
 	}
 	request := &peek.Request{
-		Account: c.Account, Queue: c.Name, Most: queue.PeekMax, Partition: lost.Partition, Segment: lost.Part,
+		Account: c.Account, Queue: c.Name, Most: queue.PeekMax, Partition: lost.Partition, Segment: lost.segment(),
 	}
+	ctx, cancel := context.WithTimeout(ctx, giveUpStepTimeout)
+	defer cancel()
 	err = fmt.Errorf("%w, and only frontends can decrypt messages: pass the address of a frontend with --control",
 		access.ErrNoFrontend)
 	for _, address := range append(cli.Texts(c.Control), admin.Frontends()...) {

@@ -37,6 +37,8 @@ type Finding struct {
 	link health.Link
 	// failure is set if Code.FailsRequests.
 	failure health.RequestFailure
+	// losses is set for health.MessagesMissing. It has one element for each slot, in order.
+	losses []health.Loss
 	// redacted is true if the cause of the failure was removed for a customer.
 	redacted bool
 }
@@ -106,21 +108,28 @@ func (d *Diagnosis) AddProblems(reporter string, problems ...health.Problem) {
 			since := d.now.Add(-p.Age).Round(time.Millisecond)
 			f.Since = &since
 		}
-		d.AddFinding(f)
+		if p.Details.Loss != nil {
+			d.addLoss(f, *p.Details.Loss)
+		} else {
+			d.AddFinding(f)
+		}
 	}
 }
 
 // AddFinding adds a finding. Of two findings with the same code, host and subject, the earlier one is kept.
 func (d *Diagnosis) AddFinding(f Finding) {
-	i := slices.IndexFunc(d.findings, func(other Finding) bool {
-		return other.Code == f.Code && other.Host == f.Host && other.Subject == f.Subject
-	})
+	i := slices.IndexFunc(d.findings, f.isSame)
 	switch {
 	case i < 0:
 		d.findings = append(d.findings, f)
 	case earlier(f.Since, d.findings[i].Since):
 		d.findings[i] = f
 	}
+}
+
+// isSame reports whether two findings are about the same problem.
+func (f *Finding) isSame(other Finding) bool {
+	return other.Code == f.Code && other.Host == f.Host && other.Subject == f.Subject
 }
 
 // earlier reports whether a is before b. nil is an unknown time, and is after all known times.
