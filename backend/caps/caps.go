@@ -30,28 +30,63 @@ const (
 	emptyParts, emptyBytesMax = 16, 1 << 20
 	// noticesMax is how many full queues and accounts a host names. noticeKeep outlasts the time between two reports.
 	noticesMax, noticeKeep = 8, 3 * time.Second
+	// A count visits all partitions of the accounts with caps, and renews the notices. For each partitionsPerPause of
+	// them, the next count is postponed by a second. Reports meanwhile visit only the partitions that have changed.
+	partitionsPerPause = 2000
 )
 
 // Measure returns, for each slot that the host leads, what the partitions of the wanted accounts store.
 type Measure func(wanted func(account string) bool) map[uint16][]queue.Stored
 
+// MeasureChanges is like Measure, for only the partitions that have changed since the last call of either. A partition
+// that is gone has only its ID set. ok is false if the changes are not known.
+type MeasureChanges func(wanted func(account string) bool) (bySlot map[uint16][]queue.Stored, ok bool)
+
 // Keeper decides which sends a host refuses. It is safe for concurrent use.
 type Keeper struct {
 	host    node.Host
 	measure Measure
+	changes MeasureChanges
 	caps    atomic.Pointer[knownCaps]
 
-	reportMu sync.Mutex // guards slots and measured. It is held while the slots are measured
+	reportMu sync.Mutex // guards the next five fields. It is held while the slots are measured
 	slots    []metadata.SlotStored
 	measured time.Time
+	// The latest count was at counted, for countedCaps. The next is due after countPause.
+	counted     time.Time
+	countedCaps *knownCaps
+	countPause  time.Duration
 
 	mu sync.Mutex // guards the fields below, and the replacement of caps
-	// led has the bytes of the partitions in the measured slots, and here has their sums.
-	led             map[uint16]map[queue.PartitionID]int64
+	// led has the measured slots, and here has the sums of their partitions.
+	led             map[uint16]*ledSlot
 	here, elsewhere metadata.Stored
 	heard           time.Time // when elsewhere arrived
 	// subscribed has the bytes of the subscriptions in the measured slots, by their topics.
 	subscribed metadata.Stored
+}
+
+// ledSlot has the partitions of a slot that store anything, and those of their sums that other hosts need.
+type ledSlot struct {
+	partitions map[queue.PartitionID]queue.Stored
+	shared     metadata.Stored
+}
+
+// update replaces what a partition stores, in the slot and in the host's sums (Keeper.here and Keeper.subscribed).
+func (l *ledSlot) update(here, subscribed metadata.Stored, p queue.Stored) {
+	addToAll := func(p *queue.Stored, bytes int64) {
+		add(here, p, bytes, true)
+		add(l.shared, p, bytes, p.Spread)
+		addToTopic(subscribed, p, bytes)
+	}
+	if before, ok := l.partitions[p.ID]; ok {
+		addToAll(&before, -before.Bytes)
+		delete(l.partitions, p.ID)
+	}
+	if p.Bytes > 0 {
+		addToAll(&p, p.Bytes)
+		l.partitions[p.ID] = p
+	}
 }
 
 // knownCaps are the caps at a version of the catalog. They are immutable.
@@ -73,8 +108,8 @@ func (c *knownCaps) of(h metadata.Holder) int64 {
 }
 
 // New returns a Keeper that knows no caps yet.
-func New(host node.Host, measure Measure) *Keeper {
-	k := &Keeper{host: host, measure: measure}
+func New(host node.Host, measure Measure, changes MeasureChanges) *Keeper {
+	k := &Keeper{host: host, measure: measure, changes: changes}
 	k.caps.Store(new(knownCaps))
 	return k
 }
@@ -91,9 +126,8 @@ func (k *Keeper) Check(slot uint16, p queue.Stored, moves bool) string {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if partitions := k.led[slot]; partitions != nil {
-		add(k.here, &p, p.Bytes-partitions[p.ID], true)
-		partitions[p.ID] = p.Bytes
+	if led := k.led[slot]; led != nil {
+		led.update(k.here, k.subscribed, p)
 	}
 	stored := func(name string) int64 { return k.total(metadata.Holder{Account: p.Account, Name: name}) }
 	own, account := p.Bytes, max(p.Bytes, stored(metadata.WholeAccount))
@@ -141,30 +175,69 @@ func (k *Keeper) Report(latest uint64) *metadata.StoredReport {
 	k.reportMu.Lock()
 	defer k.reportMu.Unlock()
 	if node.Since(k.host.Clock, k.measured) >= metadata.HeartbeatInterval/2 { // once for all metadata hosts
-		k.slots, k.measured = k.count(caps), k.host.Clock.Now()
+		countIsDue := caps != k.countedCaps || node.Since(k.host.Clock, k.counted) >= k.countPause
+		if countIsDue || !k.applyChanges(caps) {
+			k.count(caps)
+		}
+		k.slots = k.sharedSums()
+		k.measured = k.host.Clock.Now()
 	}
 	return &metadata.StoredReport{Version: caps.version, Slots: k.slots}
 }
 
-// count replaces the sums of this host, and returns the sums that other hosts need.
-func (k *Keeper) count(caps *knownCaps) (slots []metadata.SlotStored) {
+func (c *knownCaps) hasAccount(account string) bool { return c.accounts[account] != nil }
+
+// applyChanges updates the sums of this host by the partitions that have changed. It returns false if that is not
+// enough, for example because the host leads other slots now. The caller holds k.reportMu.
+func (k *Keeper) applyChanges(caps *knownCaps) bool {
+	changed, ok := k.changes(caps.hasAccount)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !ok || len(changed) != len(k.led) {
+		return false
+	}
+	for slot, partitions := range changed {
+		if k.led[slot] == nil {
+			return false
+		}
+		for _, p := range partitions {
+			k.led[slot].update(k.here, k.subscribed, p)
+		}
+	}
+	return true
+}
+
+// sharedSums returns the sums that other hosts need.
+func (k *Keeper) sharedSums() (slots []metadata.SlotStored) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, slot := range slices.Sorted(maps.Keys(k.led)) {
+		shared := k.led[slot].shared
+		maps.DeleteFunc(shared, func(_ metadata.Holder, bytes int64) bool { return bytes == 0 })
+		slots = append(slots, metadata.SlotStored{Slot: slot, Stored: maps.Clone(shared)})
+	}
+	return slots
+}
+
+// count replaces the sums of this host. The caller holds k.reportMu.
+func (k *Keeper) count(caps *knownCaps) {
 	var measured map[uint16][]queue.Stored
 	if len(caps.accounts) > 0 {
-		measured = k.measure(func(account string) bool { return caps.accounts[account] != nil })
+		measured = k.measure(caps.hasAccount)
 	}
-	led, here := map[uint16]map[queue.PartitionID]int64{}, metadata.Stored{}
-	for _, slot := range slices.Sorted(maps.Keys(measured)) {
-		shared := metadata.Stored{}
-		led[slot] = map[queue.PartitionID]int64{}
-		for _, p := range measured[slot] {
-			if p.Bytes > 0 {
-				led[slot][p.ID] = p.Bytes
-				add(here, &p, p.Bytes, true)
-				add(shared, &p, p.Bytes, p.Spread)
-			}
+	led, here, subscribed := map[uint16]*ledSlot{}, metadata.Stored{}, metadata.Stored{}
+	visited := 0
+	for slot, partitions := range measured {
+		led[slot] = &ledSlot{partitions: map[queue.PartitionID]queue.Stored{}, shared: metadata.Stored{}}
+		for _, p := range partitions {
+			led[slot].update(here, subscribed, p)
 		}
-		slots = append(slots, metadata.SlotStored{Slot: slot, Stored: shared})
+		visited += len(partitions)
 	}
+	k.counted = k.host.Clock.Now()
+	k.countedCaps = caps
+	k.countPause = time.Duration(visited/partitionsPerPause) * time.Second
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for slot := range led {
@@ -172,10 +245,9 @@ func (k *Keeper) count(caps *knownCaps) (slots []metadata.SlotStored) {
 			k.elsewhere = nil
 		}
 	}
-	k.led, k.here, k.subscribed = led, here, sumByTopic(measured)
+	k.led, k.here, k.subscribed = led, here, subscribed
 	k.noteFull(caps)
 	k.noteNear(caps, measured)
-	return slots
 }
 
 // noteFull tells operators of the largest queues and accounts that have reached their caps. The caller holds k.mu.
@@ -192,7 +264,8 @@ func (k *Keeper) noteFull(caps *knownCaps) {
 			subject += "*"
 			text = "the queues, topics and deleted queues of the account have reached its cap of %v, so sends are refused"
 		}
-		k.host.Problems.NoteFor(noticeKeep, health.CapReached, subject, fmt.Sprintf(text, bytesize.Size(caps.of(h))))
+		k.host.Problems.NoteFor(noticeKeep+k.countPause, health.CapReached, subject,
+			fmt.Sprintf(text, bytesize.Size(caps.of(h))))
 	}
 }
 

@@ -63,7 +63,7 @@ func (k *Keeper) noteNear(caps *knownCaps, measured map[uint16][]queue.Stored) {
 		if h.Name == metadata.WholeAccount {
 			subject += "*"
 		}
-		k.host.Problems.NoteFor(noticeKeep, health.CapNear, subject, k.nearText(caps, h, stored[h]))
+		k.host.Problems.NoteFor(noticeKeep+k.countPause, health.CapNear, subject, k.nearText(caps, h, stored[h]))
 	}
 }
 

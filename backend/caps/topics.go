@@ -32,15 +32,9 @@ func (k *Keeper) CheckBacklog(p queue.Stored) string {
 		bytesize.Size(caps.Bytes))
 }
 
-// sumByTopic returns what the subscriptions of each topic store.
-func sumByTopic(measured map[uint16][]queue.Stored) metadata.Stored {
-	sums := metadata.Stored{}
-	for _, partitions := range measured {
-		for _, p := range partitions {
-			if topic, id := catalog.ParseTopicRecord(p.Name); id != "" {
-				sums[metadata.Holder{Account: p.Account, Name: catalog.TopicRecord(topic)}] += p.Bytes
-			}
-		}
+// addToTopic counts bytes of a partition for its topic, if it belongs to a subscription.
+func addToTopic(sums metadata.Stored, p *queue.Stored, bytes int64) {
+	if topic, id := catalog.ParseTopicRecord(p.Name); id != "" {
+		sums[metadata.Holder{Account: p.Account, Name: catalog.TopicRecord(topic)}] += bytes
 	}
-	return sums
 }

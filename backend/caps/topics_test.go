@@ -20,7 +20,7 @@ func TestAForgottenSubscriberLeavesATenthOfTheCapToQueues(t *testing.T) {
 		subscription, plain := stored(3, catalog.SubscriptionRecord("t.fifo", "7"), bytes), stored(4, "q", 0)
 		k := New(nodetest.RealHost(t), func(func(string) bool) map[uint16][]queue.Stored {
 			return map[uint16][]queue.Stored{0: {log, other, subscription, plain}}
-		})
+		}, nil)
 		k.Take(&metadata.StoredResponse{Version: 1,
 			Accounts: []metadata.AccountCaps{{Account: "1", Caps: catalog.Caps{Bytes: 1000}}}})
 		k.Report(1)

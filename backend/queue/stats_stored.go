@@ -26,10 +26,29 @@ func (s *State) Stored(id PartitionID, nowMs int64) Stored {
 
 // AllStored returns Stored for all partitions of the accounts for which wanted returns true, in any order.
 func (s *State) AllStored(wanted func(account string) bool, nowMs int64) (all []Stored) {
+	s.summarized().unmeasured = map[PartitionID]struct{}{}
 	for id, p := range s.partitions {
 		if wanted(p.settings.Account) {
 			all = append(all, s.Stored(id, nowMs))
 		}
 	}
 	return all
+}
+
+// ChangedStored is like AllStored, for only the partitions that have changed since the last call of either. A partition
+// that has left the slot has only its ID set. ok is false if the changes are not known, as after Restore.
+func (s *State) ChangedStored(wanted func(account string) bool, nowMs int64) (changed []Stored, ok bool) {
+	all := s.summarized()
+	if all.unmeasured == nil {
+		return nil, false
+	}
+	for id := range all.unmeasured {
+		if p := s.partitions[id]; p == nil {
+			changed = append(changed, Stored{ID: id})
+		} else if wanted(p.settings.Account) {
+			changed = append(changed, s.Stored(id, nowMs))
+		}
+	}
+	all.unmeasured = map[PartitionID]struct{}{}
+	return changed, true
 }

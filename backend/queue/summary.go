@@ -102,6 +102,9 @@ type summaries struct {
 	changed map[PartitionID]struct{}
 	// unreported has the partitions that were summarized since the last call of TakeHoldings.
 	unreported map[PartitionID]struct{}
+	// unmeasured has those that were summarized since the last call of AllStored or ChangedStored. It is nil if they are
+	// not known, because nobody asks.
+	unmeasured map[PartitionID]struct{}
 	// requests counts the requests of each migration unit since the last call of TakeLoads.
 	requests map[PartitionID]uint64
 }
@@ -178,6 +181,11 @@ func (s *State) summarize(id PartitionID) {
 	}
 	*current = next
 	all.unreported[id] = struct{}{}
+	if len(all.unmeasured) > len(all.byID) { // it would otherwise grow with each deleted queue
+		all.unmeasured = nil
+	} else if all.unmeasured != nil {
+		all.unmeasured[id] = struct{}{}
+	}
 	if p == nil {
 		delete(all.byID, id)
 		delete(all.requests, id)

@@ -77,6 +77,25 @@ func (s *Server) measureStored(wanted func(account string) bool) map[uint16][]qu
 	return bySlot
 }
 
+// measureChanges implements caps.MeasureChanges. Leaderless queues always count as changed.
+func (s *Server) measureChanges(wanted func(account string) bool) (bySlot map[uint16][]queue.Stored, ok bool) {
+	bySlot = map[uint16][]queue.Stored{}
+	for _, slot := range s.allSlots() {
+		if !slot.Replica().IsLeader() {
+			continue
+		}
+		changed, known := slot.ChangedStored(wanted)
+		if !known {
+			return nil, false
+		}
+		if member := s.leaderlessMembers()[slot.Number()]; member != nil {
+			changed = append(changed, member.AllStored(wanted)...)
+		}
+		bySlot[slot.Number()] = changed
+	}
+	return bySlot, true
+}
+
 // addCaps fills in the caps of the listed partitions.
 func (s *Server) addCaps(query *queue.Query, listed *backend.ListResponse) {
 	if !s.caps.Any() {

@@ -127,7 +127,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	s.cfg.Backlog.Budget = s.budget
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
 	s.tasks.Go("watch queues", s.recordActivity)
-	s.caps = caps.New(host, s.measureStored)
+	s.caps = caps.New(host, s.measureStored, s.measureChanges)
 	s.shortages.byHost = map[string]peerReport{}
 	s.tasks.Go("tell of shortages", s.reportShortages)
 
