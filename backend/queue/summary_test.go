@@ -35,6 +35,8 @@ func TestPeriodicQueriesVisitNoIdlePartition(t *testing.T) {
 	s, busy := stateWithQueues(t, 100), PartitionID{Queue: 100}
 	s.TakeHoldings(func(PartitionID, *Holding) {})
 	s.TakeLoads()
+	anyAccount := func(string) bool { return true }
+	s.AllStored(anyAccount, 0)
 	for id := range s.partitions {
 		if id != busy {
 			s.partitions[id] = nil
@@ -48,6 +50,8 @@ func TestPeriodicQueriesVisitNoIdlePartition(t *testing.T) {
 	s.TakeHoldings(func(id PartitionID, _ *Holding) { reported = append(reported, id) })
 	require.Equal(t, []PartitionID{busy}, reported)
 	require.Equal(t, []PartitionLoad{{ID: busy, Name: "q", Requests: 1}}, s.TakeLoads())
+	stored, _ := s.ChangedStored(anyAccount, nowMs)
+	require.Equal(t, []Stored{{ID: busy, Name: "q", Bytes: 6000}}, stored)
 	require.Len(t, s.PlanSpills(5000, keepNothing), 1)
 	require.Equal(t, []PartitionID{busy}, s.PartitionsWithResident(4))
 	require.Empty(t, s.DueExpiries(nowMs))
@@ -65,7 +69,7 @@ func TestIdlePartitionsSpillInTheOrderOfTheirLastCommands(t *testing.T) {
 	sendThree(t, s, PartitionID{Queue: 1}, 10)
 	each := s.WaitingMemory() / 6
 	spilled := func(bytes, idleSinceMs int64) (queues []uint64) {
-		for _, c := range s.PlanIdleSpills(bytes, idleSinceMs, keepNothing) {
+		for _, c := range s.PlanIdleSpills(bytes, idleSinceMs, keepNothing).Commands {
 			queues = append(queues, c.Partition.Queue)
 		}
 		return queues
@@ -83,7 +87,7 @@ func TestAPartitionThatCanFreeNothingStopsCounting(t *testing.T) {
 	keepAll := func(PartitionID) (Keep, bool) {
 		return Keep{KeepsHeaders: true, Bodies: 10, Bytes: 1 << 20, SegmentMessages: 10, FreedBytesMin: 1}, true
 	}
-	require.Empty(t, s.PlanIdleSpills(1, 1, keepAll))
+	require.Empty(t, s.PlanIdleSpills(1, 1, keepAll).Commands)
 	require.Zero(t, s.WaitingMemory())
 	require.Equal(t, []PartitionID{id}, s.DueExpiries(5001), "the delayed message can be spilled once it is visible")
 	checkIndexes(t, s)

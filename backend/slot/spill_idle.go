@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"chasqui/backend/queue"
@@ -41,26 +42,32 @@ func (s *Slot) spillIdle(ctx context.Context) error {
 	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil || s.HasWriteBacklog() {
 		return nil
 	}
-	commands := s.planIdleSpills(s.replica.NowMs())
-	if len(commands) == 0 {
+	round := s.planIdleSpills(s.replica.NowMs())
+	if len(round.Commands) == 0 && len(round.Merges) == 0 {
 		return nil
 	}
-	_, err := s.proposeAll(ctx, commands)
+	var mergeErr error
+	if len(round.Merges) > 0 {
+		mergeErr = s.proposeReloads(ctx, round.Merges)
+		round.Commands = append(round.Commands, s.planMergedSpills(round.Merges, s.replica.NowMs())...)
+	}
+	_, err := s.proposeAll(ctx, round.Commands)
+
 	s.mu.Lock()
 	s.backlog.goingToDisk = nil
 	s.mu.Unlock()
 	signal(s.backlog.spillWake)
-	return err
+	return errors.Join(mergeErr, err)
 }
 
-// planIdleSpills returns the commands of the next round, and notes their partitions in goingToDisk.
-func (s *Slot) planIdleSpills(nowMs int64) []queue.Command {
+// planIdleSpills returns the next round, and notes its partitions in goingToDisk.
+func (s *Slot) planIdleSpills(nowMs int64) queue.IdleRound {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reportWaiting()
 	b := &s.backlog
 	if b.waiting <= b.waitingShare {
-		return nil
+		return queue.IdleRound{}
 	}
 	idleTime := idleAfter
 	if b.isFarAboveShare() {
@@ -69,14 +76,31 @@ func (s *Slot) planIdleSpills(nowMs int64) []queue.Command {
 	excess := b.waiting - b.waitingShare + b.waitingShare/headroomParts
 	now := s.host.Clock.Now()
 	idleSinceMs := nowMs - idleTime.Milliseconds()
-	commands := s.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
+	round := s.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
 		receiveIsOnItsWay := now.Sub(b.lastReceiveAt[id]) < idleAfterInHurry // see PredictReceive
 		return s.idleLimits(id, nowMs), !receiveIsOnItsWay
 	})
+
 	b.goingToDisk = map[queue.PartitionID]bool{}
-	for i := range commands {
-		if commands[i].Kind == queue.KindSpill {
-			b.goingToDisk[commands[i].Partition] = true
+	for i := range round.Commands {
+		if round.Commands[i].Kind == queue.KindSpill {
+			b.goingToDisk[round.Commands[i].Partition] = true
+		}
+	}
+	for i := range round.Merges {
+		b.goingToDisk[round.Merges[i].Partition] = true
+	}
+	return round
+}
+
+// planMergedSpills returns the commands that complete the merges, whose reloads have been applied.
+func (s *Slot) planMergedSpills(merges []queue.PendingReload, nowMs int64) (commands []queue.Command) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range merges {
+		id := merges[i].Partition
+		if i == 0 || id != merges[i-1].Partition { // the reloads of a partition are adjacent
+			commands = append(commands, s.state.PlanSpillsOf(id, s.idleLimits(id, nowMs))...)
 		}
 	}
 	return commands

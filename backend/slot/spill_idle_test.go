@@ -2,7 +2,9 @@ package slot
 
 import (
 	"encoding/binary"
+	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,16 +31,21 @@ func startWithSmallQueues(t *testing.T, queues int, fifo bool, shape func(*queue
 		s.doAt(t, id, queue.Command{Kind: queue.KindConfigure, Settings: settings})
 		sends := make([]queue.Send, 5)
 		for n := range sends {
-			sends[n].Body = binary.BigEndian.AppendUint64(make([]byte, 8<<10), uint64(n))
-			if fifo {
-				sends[n].DedupID = string(rune('a' + n))
-			}
-			shape(&sends[n])
+			sends[n] = numberedSend(uint64(n), fifo, shape)
 		}
 		require.Equal(t, queue.OK, s.doAt(t, id, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: sends}).Code)
 	}
 	s.idleFor(3)
 	return s, ids
+}
+
+func numberedSend(number uint64, fifo bool, shape func(*queue.Send)) queue.Send {
+	send := queue.Send{Body: binary.BigEndian.AppendUint64(make([]byte, 8<<10), number)}
+	if fifo {
+		send.DedupID = fmt.Sprint(number)
+	}
+	shape(&send)
+	return send
 }
 
 // idleFor does the periodic work of the host for so many seconds.
@@ -76,16 +83,19 @@ func (s *Slot) receiveOne(t *testing.T, id queue.PartitionID) (number uint64, ha
 	return binary.BigEndian.Uint64(messages[0].Body[8<<10:]), messages[0].Handle()
 }
 
+// backlogShapes has a case for each list of segments.
+var backlogShapes = map[string]struct {
+	fifo  bool
+	shape func(*queue.Send)
+}{
+	"standard": {shape: func(*queue.Send) {}},
+	"tenants":  {shape: func(s *queue.Send) { s.Group = "g" }},
+	"FIFO":     {fifo: true, shape: func(s *queue.Send) { s.Group = "g" }},
+	"delayed":  {shape: func(s *queue.Send) { s.DelayMs = 120_000 }},
+}
+
 func TestManySmallBacklogsStayWithinTheBudget(t *testing.T) {
-	for name, c := range map[string]struct {
-		fifo  bool
-		shape func(*queue.Send)
-	}{
-		"standard": {shape: func(*queue.Send) {}},
-		"tenants":  {shape: func(s *queue.Send) { s.Group = "g" }},
-		"FIFO":     {fifo: true, shape: func(s *queue.Send) { s.Group = "g" }},
-		"delayed":  {shape: func(s *queue.Send) { s.DelayMs = 120_000 }},
-	} {
+	for name, c := range backlogShapes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, ids := startWithSmallQueues(t, 600, c.fifo, c.shape)
@@ -116,6 +126,38 @@ func (s *Slot) fillOtherSlots() (share int64) {
 		other.ReportWaiting(budget.WaitingBytes)
 	}
 	return budget.WaitingBytes / 64
+}
+
+func TestMessagesThatTrickleInDoNotKeepASegmentEach(t *testing.T) {
+	for name, c := range backlogShapes {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const messages = 40
+				s, ids := startWithSmallQueues(t, 60, c.fifo, c.shape)
+				s.fillOtherSlots()
+				for n := uint64(5); n < messages; n++ {
+					for _, id := range ids {
+						send := numberedSend(n, c.fifo, c.shape)
+						s.doAt(t, id, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{send}})
+					}
+					s.idleFor(2)
+				}
+				require.Less(t, len(slices.Collect(s.stateSegments().All())), len(ids)*messages/3)
+
+				s.idleFor(120)
+				var want, got []uint64
+				for n := range uint64(messages) {
+					number, handle := s.receiveOne(t, ids[0])
+					want, got = append(want, n), append(got, number)
+					s.doAt(t, ids[0], queue.Command{Kind: queue.KindDelete, SettingsVersion: 1, Deletes: []queue.Handle{handle}})
+				}
+				if name == "delayed" { // a message that is in memory when it is due may overtake those on disk
+					slices.Sort(got)
+				}
+				require.Equal(t, want, got)
+			})
+		})
+	}
 }
 
 func TestHeadersThatConsumersHaveReloadedGoToDiskAgain(t *testing.T) {
@@ -179,7 +221,7 @@ func TestAReceiveDoesNotFollowTheSpillOfAnIdleQueue(t *testing.T) {
 			return s.PredictReceive(&queue.Command{Partition: id, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}})
 		}
 		require.Equal(t, MaybeMessages, receive(ids[0]))
-		commands := s.planIdleSpills(s.replica.NowMs())
+		commands := s.planIdleSpills(s.replica.NowMs()).Commands
 		require.Equal(t, ids[1], commands[0].Partition, "a receive is on its way to the first queue")
 		require.Equal(t, MessagesOnDisk, receive(ids[1]))
 		woken := false
