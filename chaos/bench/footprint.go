@@ -15,7 +15,7 @@ import (
 // Footprint has the options of MeasureFootprint. The struct tags are for the flag parser kong.
 type Footprint struct {
 	Only   string `help:"Do only the cases whose name contains this, such as \"idle|three hosts\"." default:""`
-	Large  bool   `help:"Also build a backlog of 10 GiB."`
+	Large  bool   `help:"Also build a backlog of 10 GiB, and 100,000 queues."`
 	Cgroup string `help:"Also run hosts with 256 MiB each, in new control groups below this directory. It needs root." placeholder:"DIR"`
 }
 
@@ -51,11 +51,15 @@ func (o Footprint) cases() []footprintCase {
 		{name: "one host, 1 GiB of 64 KiB", hosts: 1, steps: backlog(large(16<<10), 128, 2.3)},
 		{name: "one host, 500,000 of 1 KiB", hosts: 1, steps: backlog(small(500_000), 128, 2.7)},
 		{name: "one host, 16 queues with 20,000 of 1 KiB", hosts: 1, steps: manyBacklogs},
+		{name: "one host, 20,000 small queues", hosts: 1, steps: smallQueues(20_000)},
+		{name: "one host, 5,000 queues with 100 of 1 KiB", hosts: 1, steps: longerQueues(5000)},
 		{name: "three hosts, 50,000 of 1 KiB and 4,000 of 64 KiB", hosts: machines, steps: burstOnThree},
 	}
 	if o.Large {
 		steps := backlog(large(160<<10), 160, 2.3)
-		all = append(all, footprintCase{name: "one host, 10 GiB of 64 KiB", hosts: 1, steps: steps})
+		all = append(all,
+			footprintCase{name: "one host, 10 GiB of 64 KiB", hosts: 1, steps: steps},
+			footprintCase{name: "one host, 100,000 small queues", hosts: 1, steps: smallQueues(100_000)})
 	}
 	if o.Cgroup != "" {
 		all = append(all,

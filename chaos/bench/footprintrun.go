@@ -26,6 +26,7 @@ const (
 // footprintRun is one case with one command.
 type footprintRun struct {
 	ctx      context.Context
+	command  string
 	machines *procs.Machines
 	sqs      *SQS
 	results  []measurement
@@ -59,7 +60,7 @@ func (c footprintCase) measure(ctx context.Context, command, cgroups string) (re
 		return nil, err
 	}
 	defer service.Stop()
-	r := &footprintRun{ctx: ctx, machines: service.Machines, sqs: service.SQS}
+	r := &footprintRun{ctx: ctx, command: command, machines: service.Machines, sqs: service.SQS}
 	if err := pause(ctx, settling); err != nil {
 		return nil, err
 	}
