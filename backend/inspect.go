@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"chasqui/backend/queue"
 	"chasqui/node/msgpack"
@@ -14,15 +15,15 @@ import (
 // response reflects every command that was acknowledged before the call.
 const (
 	MethodList   rpc.Method = 63
-	MethodPeek   rpc.Method = 64
 	MethodUsage  rpc.Method = 65
 	MethodGroups rpc.Method = 66
+	MethodScan   rpc.Method = 90
 )
 
 // The same methods with their request and response types.
 var (
 	ListRPC   = Method[ListRequest, ListResponse]{MethodList, attemptTimeout}
-	PeekRPC   = Method[PeekRequest, PeekResponse]{MethodPeek, attemptTimeout}
+	ScanRPC   = Method[ScanRequest, queue.ScanPage]{MethodScan, scanTimeout}
 	UsageRPC  = Method[UsageRequest, UsageResponse]{MethodUsage, attemptTimeout}
 	GroupsRPC = Method[GroupsRequest, GroupsResponse]{MethodGroups, attemptTimeout}
 )
@@ -71,38 +72,37 @@ func (c *Client) List(ctx context.Context, slot uint16, query *queue.Query) (*Li
 	return callMethod(ctx, c.reader, ListRPC, slot, &ListRequest{slot, *query})
 }
 
-// PeekRequest asks for up to MaxCount messages of a partition whose sequence numbers are above After.
-type PeekRequest struct {
+// scanTimeout bounds one attempt to read a page of a scan, which may need some hundred segments from a cold disk.
+const scanTimeout = 8 * time.Second
+
+// ScanRequest asks for one page of the messages of a partition.
+type ScanRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
-	After     uint64
-	MaxCount  int
+	Query     queue.ScanQuery
 }
 
 // Fields writes or reads the request.
-func (q *PeekRequest) Fields(f *msgpack.Fields) {
-	f.Begin(5)
+func (q *ScanRequest) Fields(f *msgpack.Fields) {
+	f.Begin(4)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
-	f.Uint64(&q.After)
-	msgpack.Number(f, &q.MaxCount, queue.PeekMax)
+	f.Record(&q.Query)
+	if f.Reads() && f.Err() == nil {
+		f.Fail(q.Query.Check())
+	}
 }
 
-// PeekResponse has the messages that were found. After decoding, they share memory with the response's bytes.
-type PeekResponse struct{ Found []queue.Peeked }
-
-// Fields writes or reads the response.
-func (a *PeekResponse) Fields(f *msgpack.Fields) {
-	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
-}
-
-// Peek returns messages of a partition without receiving them, oldest first. It skips the messages with sequence
-// numbers up to afterSeq, and returns at most maxCount messages and 1 MiB. The handles of these messages cannot be used
-// to delete them.
-func (r reader) Peek(ctx context.Context, slot uint16, id queue.PartitionID, afterSeq uint64,
-	maxCount int) ([]queue.Peeked, error) {
-	response, err := callMethod(ctx, r, PeekRPC, slot, &PeekRequest{slot, id, afterSeq, maxCount})
-	return response.Found, err
+// Scan returns one page of the messages of a partition, without receiving them.
+func (r reader) Scan(ctx context.Context, slot uint16, id queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
+	if query.After.LogSeq != peekPosition {
+		page, err := callMethod(ctx, r, ScanRPC, slot, &ScanRequest{slot, id, *query})
+		if !isUnknownMethod(err) {
+			return page, err
+		}
+	}
+	return r.scanByPeek(ctx, slot, id, query)
 }
 
 // GroupsRequest asks for the statistics of up to MaxCount message groups of a partition.

@@ -188,4 +188,7 @@ var operations = map[string]operation{
 	"StartMessageMoveTask":       {(*Server).authorizeMove, protocol.Typed((*Server).startMessageMoveTask)},
 	"CancelMessageMoveTask":      {(*Server).authorizeCancel, protocol.Typed((*Server).cancelMessageMoveTask)},
 	"ListMessageMoveTasks":       {(*Server).authorizeListTasks, protocol.Typed((*Server).listMessageMoveTasks)},
+
+	protocol.ScanAction: {(*Server).authorizeScan, protocol.Typed((*Server).scanMessages)},
+	protocol.TakeAction: {(*Server).authorizeTake, protocol.Typed((*Server).takeMessages)},
 }

@@ -135,9 +135,13 @@
 //
 //	operator_console.go    executes actions for a user of the web console
 //	operator_transport.go  executes actions for code in this process
-//	operator_peek.go       shows messages without receiving them
+//	operator_api.go        the two ways to a scan and a take: API actions, and RPC methods
+//	operator_scan.go       lists messages without receiving them
+//	operator_peek.go       decrypts them, and converts them for operators
+//	operator_take.go       deletes or moves chosen messages
+//	operator_move.go       finds where they move, and changes them on the way
 //	operator_find.go       finds a message by its ID
-//	operator_remove.go     removes a stuck message
+//	operator_remove.go     checks and audits their removal
 //
 // Services (frontend/services). This package imports none of them:
 //

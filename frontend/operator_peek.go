@@ -13,6 +13,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/encryption"
+	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -38,7 +39,7 @@ type Peeked struct {
 	// Attributes were set by the producer. System has the system attributes that a receive would return.
 	Attributes []protocol.MessageAttribute
 	System     []protocol.Pair
-	// ReceiptHandle can delete the message, unless the message is in flight. It is "" for a spilled message.
+	// ReceiptHandle can delete the message, unless the message is in flight.
 	ReceiptHandle string
 	// Locked says that this frontend cannot decrypt the message. It then has neither a body nor attributes.
 	Locked bool
@@ -90,45 +91,95 @@ func (s *Server) PeekOne(ctx context.Context, record *catalog.Queue, partition i
 
 // decryptPeeked decrypts messages, decodes their attributes, and gives them receipt handles.
 func (s *Server) decryptPeeked(ctx context.Context, record *catalog.Queue,
-	found []partitions.Peeked) ([]Peeked, error) {
-	decrypter, err := s.decrypterFor(ctx, record, found)
+	found []partitions.Peeked) (messages []Peeked, err error) {
+	opener := &messageOpener{server: s, record: record, receipts: newReceiptCodec(record), hasBodies: true}
+	opener.decrypter, err = s.decrypterFor(ctx, record, found)
+	messages = make([]Peeked, len(found))
+	for i := 0; i < len(found) && err == nil; i++ {
+		messages[i], err = opener.open(&found[i])
+		if err == nil {
+			err = opener.describe(&messages[i])
+		}
+	}
+	return messages, err
+}
+
+// messageOpener converts stored messages of one queue to Peeked.
+type messageOpener struct {
+	server *Server
+	record *catalog.Queue
+	// hasBodies is false if the messages come without their bodies and attributes.
+	hasBodies bool
+	// decrypter is nil if encryption is off. Only describe needs receipts.
+	decrypter *encryption.Decrypter
+	receipts  *receiptCodec
+}
+
+// open decrypts a message in place, and decodes its attributes.
+func (o *messageOpener) open(stored *partitions.Peeked) (m Peeked, err error) {
+	m.Peeked = *stored
+	if !o.hasBodies {
+		m.DedupID = "" // it may be encrypted with the body
+		return m, nil
+	}
+	hasKey := o.decrypter == nil || o.decrypter.Accepts(m.DataKey)
+	decrypted := hasKey && m.DataKey == 0 // decrypt would compute a digest, which a search does not need
+	if hasKey && !decrypted {
+		_, decrypted = o.server.decrypt(o.decrypter, o.record, &m.Message)
+	}
+	if !decrypted {
+		m.Locked = true
+		m.DropBody()
+		return m, nil
+	}
+	m.Attributes, err = protocol.DecodeAttributes(m.Message.Attributes)
 	if err != nil {
-		return nil, err
+		return m, fmt.Errorf("message %d of partition %d: %w", m.Seq, m.Partition, err)
 	}
-	receipts := newReceiptCodec(record)
-	messages := make([]Peeked, len(found))
-	for i := range found {
-		p := &messages[i]
-		p.Peeked = found[i]
-		// A spilled message gets no receipt handle. For the others, p.ToDelete deletes the message without a receive.
-		if !IsSpilled(record, p.Seq) {
-			p.ReceiptHandle = receipts.encode(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
-		}
+	return m, nil
+}
 
-		lacksKey := decrypter != nil && !decrypter.Accepts(p.DataKey)
-		decrypted := false
-		if !lacksKey {
-			_, decrypted = s.decrypt(decrypter, record, &p.Message)
-		}
-		p.Locked = !decrypted
-		if p.Locked {
-			p.Body = nil
-			p.Message.Attributes = nil
-			p.SystemAttributes = nil
-			continue
-		}
-
-		p.Attributes, err = protocol.DecodeAttributes(p.Message.Attributes)
-		if err != nil {
-			return nil, fmt.Errorf("message %d of partition %d: %w", p.Seq, p.Partition, err)
-		}
-		p.System, err = s.systemAttributes(record, []string{"All"}, &p.Message)
-		if err != nil {
-			return nil, err
-		}
-		p.DedupID = deduplicationIDIn(record, &p.Message)
+// describe adds the receipt handle and the system attributes to an open message.
+func (o *messageOpener) describe(m *Peeked) (err error) {
+	m.ReceiptHandle = o.receipts.encode(partitions.Handle{Partition: m.Partition, Handle: m.ToDelete})
+	if m.Locked || !o.hasBodies {
+		return nil
 	}
-	return messages, nil
+	m.System, err = o.server.systemAttributes(o.record, []string{"All"}, &m.Message)
+	m.DedupID = deduplicationIDIn(o.record, &m.Message)
+	return err
+}
+
+// Address returns the address of the message.
+func (m *Peeked) Address() peek.Address {
+	return peek.Address{Partition: m.Partition, Seq: m.Seq, ID: m.MessageID}
+}
+
+// Fields returns the content of the message, for filters and changes.
+func (m *Peeked) Fields() *fields.Message {
+	content := &fields.Message{Body: string(m.Body), Group: m.Group, Attributes: map[string]string{}}
+	for _, a := range m.Attributes {
+		if strings.HasPrefix(a.DataType, "Binary") {
+			content.Binary = append(content.Binary, a.Name)
+		} else {
+			content.Attributes[a.Name] = string(a.Value)
+		}
+	}
+	return content
+}
+
+// setFields gives the message the content that Fields has returned, after a change.
+func (m *Peeked) setFields(content *fields.Message) {
+	m.Body = []byte(content.Body)
+	m.Group = content.Group
+	for _, name := range slices.Sorted(maps.Keys(content.Attributes)) {
+		at := slices.IndexFunc(m.Attributes, func(a protocol.MessageAttribute) bool { return a.Name == name })
+		if at < 0 {
+			at = len(m.Attributes)
+			m.Attributes = append(m.Attributes, protocol.MessageAttribute{Name: name, DataType: "String"})
+		}
+		m.Attributes[at].Value = []byte(content.Attributes[name])
+	}
 }
 
 // decrypterFor returns a decrypter for the found messages, after trying to fetch the data keys that are missing. It
@@ -264,7 +315,7 @@ func (s *Server) serveSalvage(ctx context.Context, peer rpc.Peer, record *catalo
 // DecryptStored decrypts a message that was read directly from a backend host's disk, and converts it to the form that
 // operators see. The message is locked if it cannot be decrypted or decoded. decrypter may be nil.
 func DecryptStored(found queue.Peeked, decrypter *encryption.Decrypter) peek.Message {
-	m := Peeked{Peeked: partitions.Peeked{Peeked: found}}
+	m := Peeked{Peeked: partitions.Peeked{Scanned: queue.Scanned{Peeked: found}}}
 	m.Locked = decryptAndDecode(&m, decrypter) != nil
 	return OperatorView(&m)
 }
@@ -305,6 +356,10 @@ func OperatorView(found *Peeked) peek.Message {
 		Locked:        found.Locked,
 		Schedule:      FormatSchedule(found.Schedule),
 		ReceiptHandle: found.ReceiptHandle,
+	}
+	if found.ArrivedMs != 0 { // only a scan knows these
+		m.Address = found.Address()
+		m.Arrived = time.UnixMilli(found.ArrivedMs).UTC()
 	}
 	if found.Locked {
 		return m

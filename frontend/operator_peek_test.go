@@ -6,10 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/backend/partitions"
-	"chasqui/backend/queue"
 	"chasqui/frontend/peek"
-	"chasqui/node/rpc"
 )
 
 func TestPeekShowsMessagesAndChangesNothing(t *testing.T) {
@@ -63,30 +60,4 @@ func TestTheHandleOfAScheduleChangesNoTimeout(t *testing.T) {
 	require.Contains(t, s.Fails("ChangeMessageVisibility", handle), "Message does not exist or is not available")
 	s.OK("DeleteMessage", handle)
 	require.Zero(t, list())
-}
-
-func TestAnOperatorSeesABacklogThatIsNotOpen(t *testing.T) {
-	w := newWorld(t)
-	s := w.frontend(t)
-	url := s.Create("q")
-	for _, body := range []string{"one", "two", "three"} {
-		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": body})
-	}
-	record, err := w.GetQueue(t.Context(), testAccount, "q")
-	require.NoError(t, err)
-	w.Mu.Lock()
-	for range 2 {
-		w.Slots[record.Slots[0]].ApplyCommand(w.NowMs(),
-			&queue.Command{Partition: partitions.IDOf(record, 0), Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 2}})
-	}
-	w.Mu.Unlock()
-	request := &peek.Request{Account: testAccount, Queue: "q", Most: 1, Backlog: true}
-	for _, body := range []string{"one", "two", "three"} {
-		found, err := s.ServePeek(t.Context(), rpc.Peer{}, request)
-		require.NoError(t, err)
-		require.Len(t, found, 1)
-		require.Equal(t, body, found[0].Body)
-		require.Empty(t, found[0].ReceiptHandle)
-		request.After = map[int]uint64{0: found[0].Seq}
-	}
 }

@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -198,6 +201,88 @@ func checkRemovable(record *catalog.Queue, m *partitions.Peeked, deadLetter bool
 		return peek.Refusal("no consumer has received the message, so it is not a dead letter")
 	}
 	return nil
+}
+
+const errIsSchedule peek.Refusal = "the message is a schedule: delete it with chasqui schedule rm"
+
+// checkDeadLetter returns a peek.Refusal if a take cannot move a message to the dead-letter queue.
+func (t *taker) checkDeadLetter(ctx context.Context, m *partitions.Peeked) error {
+	switch {
+	case t.record.Attributes.RedrivePolicy == "":
+		return peek.Refusal("the queue has no dead-letter queue")
+	case m.Receive == 0:
+		return peek.Refusal("no consumer has received the message, so it is not a dead letter")
+	case !t.record.HasLeader():
+		return peek.Refusal("this requires a queue with a leader. Lower the queue's maxReceiveCount instead")
+	}
+	return t.server.checkSafeToDeadLetter(ctx, t.record, m)
+}
+
+// auditAttempts logs a batch of a take before it begins, if the audit log is going to be its only record. After an
+// error the batch must not begin.
+func (t *taker) auditAttempts(ctx context.Context, batch []takeItem) error {
+	if t.request.Action == peek.Move {
+		return t.server.auditAttempt(ctx, t.eventOfMoves(batch))
+	}
+	for i := range batch {
+		if err := t.server.auditRemovalAttempt(ctx, t.actor, t.record, t.removalOf(&batch[i])); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// auditOutcomes records the messages of a batch that have been taken, or may have been. Moves stay out of the audit
+// trail, because a redrive would push all other events out of it.
+func (t *taker) auditOutcomes(ctx context.Context, batch []takeItem) {
+	var moved []takeItem
+	var failure error
+	for _, item := range batch {
+		var itemFailure error
+		switch item.outcome.Status {
+		case peek.Done:
+		case peek.Unknown:
+			itemFailure = apierror.ErrUnknownOutcome
+		default:
+			continue
+		}
+		if t.request.Action == peek.Move {
+			moved = append(moved, item)
+			failure = cmp.Or(failure, itemFailure)
+		} else {
+			t.server.auditRemoval(ctx, t.actor, t.record, t.removalOf(&item), false, itemFailure)
+		}
+	}
+	if len(moved) > 0 {
+		line := metadata.RecordOf(t.eventOfMoves(moved))
+		if failure != nil {
+			line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
+		}
+		t.server.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
+	}
+}
+
+func (t *taker) removalOf(item *takeItem) catalog.Removal {
+	return catalog.Removal{MessageID: item.MessageID, DeadLetter: t.request.Action == peek.DeadLetter}
+}
+
+// eventOfMoves returns the audit event of messages that a take moves. It names a changed field, but not its value.
+func (t *taker) eventOfMoves(moved []takeItem) *catalog.Event {
+	var ids, destinations []string
+	for _, item := range moved {
+		ids = append(ids, protocol.MessageID(item.MessageID).String())
+		destinations = append(destinations, OriginName(item.destination.target()))
+	}
+	slices.Sort(destinations)
+	event := t.server.eventOfRemoval(t.actor, t.record, catalog.Removal{})
+	event.Name = "MoveMessages"
+	event.Changed = map[string]string{
+		"messageIds": strings.Join(ids, ","), "destinations": strings.Join(slices.Compact(destinations), ","),
+	}
+	if set := t.request.Change.Set; set != nil {
+		event.Changed["field"] = apierror.Shorten(set.Name)
+	}
+	return event
 }
 
 // arrivalMargin is the least retention time that a message must have left when it arrives in the dead-letter queue.

@@ -173,7 +173,9 @@ func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 		require.Equal(t, queue.OK, machine.Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*queue.Result).Code)
 	}
 	migrate(queue.Freeze)
-	require.Len(t, machine.Peek(id, 0, 10, w.NowMs()), 1, "its messages can still be read")
+	page, err := machine.Scanner(id, w.NowMs()).Page(&queue.ScanQuery{Limit: 10}, nil)
+	require.NoError(t, err)
+	require.Len(t, page.Messages, 1, "its messages can still be read")
 	told := 0
 	w.Refuse = func(_ uint16, c *queue.Command) error {
 		if c.Kind == queue.KindConfigure {

@@ -108,7 +108,8 @@ func (s *Server) validateNewPermission(ctx context.Context, req *protocol.AddPer
 		}
 		// Batch actions cannot be named, because the permission for the single action covers them.
 		_, isAction := protocol.ActionNamed(action)
-		if action != "*" && (!isAction || strings.HasSuffix(action, "Batch")) {
+		hasNoPermission := strings.HasSuffix(action, "Batch") || action == protocol.ScanAction || action == protocol.TakeAction
+		if action != "*" && (!isAction || hasNoPermission) {
 			return invalidParameter("SQS:"+action, "ActionName",
 				"Please refer to the appropriate WSDL for a list of valid actions.")
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/extension"
 	"chasqui/metadata/catalog"
@@ -43,7 +44,8 @@ func (s *Server) describeOrigins(ctx context.Context, c *caller,
 	// A queue may have switched to another dead-letter queue, and have left its dead letters here. So also add the origins
 	// of the oldest messages, unless they are listed already. A dead letter of a queue has its origin in SourceARN, and a
 	// dead letter of a subscription has it in SenderID.
-	oldest, err := s.partitionsFor(&c.requestState, record).Peek(ctx, record, nil, queue.PeekMax)
+	oldest, err := s.partitionsFor(&c.requestState, record).First(ctx, record, partitions.Cursor{},
+		queue.ScanQuery{Limit: queue.ScanMax, NoBodies: true})
 	if err != nil {
 		return "", "", err
 	}

@@ -113,11 +113,15 @@ func (s *Server) auditScheduleDeleteAttempts(ctx context.Context, c *caller, rec
 	for _, entry := range entries {
 		// Recognizing a schedule costs an extra read, which ordinary deletes must not pay for.
 		if h := entry.handle; mayBeSchedule(record, h) {
-			m, _, err := s.partitionsFor(&c.requestState, record).PeekOne(ctx, record, h.Partition, h.Seq)
+			query := queue.ScanQuery{Limit: 1, Follow: true, NoBodies: true, Seqs: []uint64{h.Seq}, Class: queue.Recurring}
+			from := partitions.PartitionCursor(record, h.Partition)
+			found, err := s.partitionsFor(&c.requestState, record).First(ctx, record, from, query)
 			if err != nil {
 				return err
 			}
-			entry.schedule = FormatSchedule(m.Schedule)
+			if len(found) > 0 {
+				entry.schedule = FormatSchedule(found[0].Schedule)
+			}
 		}
 		if entry.schedule != "" {
 			removal := catalog.Removal{Schedule: entry.schedule}
@@ -134,7 +138,7 @@ func (s *Server) auditScheduleDeleteAttempts(ctx context.Context, c *caller, rec
 // in a queue with a leader.
 func mayBeSchedule(record *catalog.Queue, h partitions.Handle) bool {
 	fromListing := h.Receive == queue.AnyReceipt
-	hasLongDelay := h.Seq > queue.BeforeDeferred
+	hasLongDelay := queue.IsDeferred(h.Seq)
 	return fromListing && hasLongDelay && record.HasLeader()
 }
 
@@ -152,26 +156,26 @@ func (s *Server) auditDeletedSchedules(ctx context.Context, c *caller, record *c
 }
 
 // describeSchedules returns the queue attribute ChasquiSchedules: a JSON list of the queue's schedules. Once their
-// bodies add up to more than peekBytesMax, it omits further bodies.
+// bodies add up to more than queue.ScanBytesMax, it omits further bodies.
 func (s *Server) describeSchedules(ctx context.Context, record *catalog.Queue) (string, error) {
+	schedules := []peek.Schedule{}
 	size := 0
-	nextPage := func(after map[int]uint64) (shown []peek.Message, err error) {
-		found, err := s.Peek(ctx, record, after, queue.PeekMax)
-		for i := range found {
-			m := OperatorView(&found[i])
-			if m.Schedule != "" {
-				size += len(m.Body)
-			}
-			if size > peekBytesMax {
+	request := &peek.Scan{Filter: peek.Filter{State: peek.Scheduled}, Limit: peek.ScanMax}
+	for done := false; !done; {
+		page, err := s.Scan(ctx, record, request)
+		if err != nil {
+			return "", err
+		}
+		for i := range page.Messages {
+			m := OperatorView(&page.Messages[i])
+			size += len(m.Body)
+			if size > queue.ScanBytesMax {
 				m.Body = ""
 			}
-			shown = append(shown, m)
+			schedules = append(schedules, m.AsSchedule(s.host.Clock.Now()))
 		}
-		return shown, err
-	}
-	schedules, err := peek.Schedules(len(record.Slots), s.host.Clock.Now(), nextPage)
-	if err != nil {
-		return "", err
+		request.Cursor = page.Cursor
+		done = page.Done
 	}
 	text, err := json.Marshal(schedules)
 	return string(text), err

@@ -87,6 +87,8 @@ type Server struct {
 	lookups
 	// foreignLookups is like lookups, with separate permits for the queues of accounts other than the caller's.
 	foreignLookups lookups
+	// searches has an element for each running search of messages (operator_scan.go).
+	searches chan struct{}
 	// changePermits has the permits for changes of queues.
 	changePermits *bulkhead.Pool
 	// renewPermits has the permits for requests that wait for the latest version of a cached record.
@@ -143,6 +145,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		config:          config,
 		tasks:           host.Tasks.Group(),
 		conns:           connlimit.New(host.Clock, config.MaxConnections),
+		searches:        make(chan struct{}, searchesMax),
 		logLimits:       newLogLimiters(),
 		failures:        newFailureTracker(host),
 		rejectedClients: newRejectedClients(host),

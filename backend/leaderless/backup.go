@@ -119,7 +119,7 @@ func (m *Member) ReadCapture(
 	}
 	size := 0
 	messages.AscendGreaterOrEqual(message{dot: Dot(from.At) + 1}, func(stored message) bool {
-		if size += int(sizeOf(stored.send)); len(part.Messages) > 0 && size > peekBytesMax {
+		if size += int(sizeOf(stored.send)); len(part.Messages) > 0 && size > queue.ScanBytesMax {
 			part.Next = &from
 			return false
 		}

@@ -408,16 +408,16 @@ func TestWhatAnAsynchronousQueueLoses(t *testing.T) {
 			c.start("host-0")
 			eventually(t, func() bool { counts := c.counts(); return counts[0] == counts[1] && counts[1] == counts[2] })
 			missing := len(sent)
-			for after := uint64(0); ; {
-				found := c.running["host-1"].member.Peek(testQueue, after, queue.PeekMax)
-				if len(found) == 0 {
-					break
-				}
-				for i := range found {
-					if after = found[i].Seq; sent[after] {
+			query := &queue.ScanQuery{Limit: queue.ScanMax}
+			for done := false; !done; {
+				page := c.running["host-1"].member.Scan(testQueue, query)
+				for i := range page.Messages {
+					if sent[page.Messages[i].Seq] {
 						missing--
 					}
 				}
+				query.After = page.Next
+				done = page.Done
 			}
 			accepted, lost = accepted+len(sent), lost+missing
 			c.do("host-1", queue.Command{Kind: queue.KindPurge})
@@ -434,10 +434,14 @@ func TestAnOperatorCanDeleteAMessage(t *testing.T) {
 		c := newCluster(t, 3)
 		c.configure()
 		c.send("host-0", "a", "b")
-		var seen backend.PeekResponse
-		answer := backend.PeekResponse{Found: c.running["host-0"].member.Peek(testQueue, 0, queue.PeekMax)}
-		require.NoError(t, msgpack.Decode(msgpack.Encode(&answer), &seen))
-		c.remove("host-1", seen.Found[0].ToDelete)
+		var seen queue.ScanPage
+		page := c.running["host-0"].member.Scan(testQueue, &queue.ScanQuery{Limit: 1, Newest: true})
+		require.NoError(t, msgpack.Decode(msgpack.Encode(page), &seen))
+		require.Equal(t, "b", string(seen.Messages[0].Body))
+		page = c.running["host-0"].member.Scan(testQueue, &queue.ScanQuery{Limit: 5, Newest: true, After: seen.Next})
+		require.Len(t, page.Messages, 1)
+		require.True(t, page.Done)
+		c.remove("host-1", seen.Messages[0].ToDelete)
 		eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) })
 	})
 }

@@ -140,16 +140,75 @@ func (m *Member) List() []queue.PartitionStats {
 	return found
 }
 
-// Peek returns messages of a queue with dots above after, at most most, without receiving them.
-func (m *Member) Peek(queueID, after uint64, most int) []queue.Peeked {
+// Scan returns one page of the messages of a queue, without receiving them. They are ordered by their dots, and so by
+// time only among those that one host has accepted.
+func (m *Member) Scan(queueID uint64, query *queue.ScanQuery) *queue.ScanPage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	nowMs := m.ms(m.host.Clock.Now())
+	page := &queue.ScanPage{Next: query.After, Done: true, Splits: queue.AllSplits}
 	q := m.machine.queues[queueID]
 	if q == nil || q.settings.dropAtMs != 0 {
-		return nil
+		return page
 	}
-	found, _ := q.peek(Dot(after), most, m.ms(m.host.Clock.Now()))
-	return found
+	if page.Next.StartedMs == 0 {
+		page.Next.StartedMs = nowMs
+		q.messages.Ascend(func(stored message) bool { // the clock of the host that has accepted a message may be ahead
+			page.Next.StartedMs = max(page.Next.StartedMs, stored.sentMs)
+			return true
+		})
+	}
+
+	size := 0
+	visit := func(stored message) bool {
+		found := queue.Scanned{Peeked: stored.toPeeked(nowMs), ArrivedMs: stored.sentMs, Bytes: int(sizeOf(stored.send))}
+		const deferred = false
+		selected := query.Selects(&found.Peeked, deferred) && (query.Follow || stored.sentMs <= page.Next.StartedMs)
+		if selected && query.NoBodies {
+			found.DropBody()
+		} else if selected {
+			size += found.Bytes
+		}
+		tooLarge := len(page.Messages) > 0 && size > queue.ScanBytesMax
+		if len(page.Messages) == query.Limit || tooLarge || page.Examined == scanExaminedMax {
+			page.Done = false
+			return false
+		}
+		page.Examined++
+		page.Next.Seq = uint64(stored.dot)
+		if selected {
+			found.Position = page.Next
+			page.Messages = append(page.Messages, found)
+		}
+		return true
+	}
+	switch after := Dot(query.After.Seq); {
+	case !query.Newest:
+		q.messages.AscendGreaterOrEqual(message{dot: after + 1}, visit)
+	case after == 0:
+		q.messages.Descend(visit)
+	default:
+		q.messages.DescendLessThan(message{dot: after}, visit)
+	}
+	return page
+}
+
+// scanExaminedMax bounds the messages that one page examines, because it holds the member's lock.
+const scanExaminedMax = 10_000
+
+func (m *message) toPeeked(nowMs int64) queue.Peeked {
+	state := queue.StateVisible
+	switch {
+	case m.visibleAtMs <= nowMs:
+	case m.receives == 0:
+		state = queue.StateDelayed
+	default:
+		state = queue.StateInFlight
+	}
+	return queue.Peeked{
+		Message: m.delivery(), ToDelete: queue.Handle{Seq: uint64(m.dot), Receive: queue.AnyReceipt}, State: state,
+		VisibleAtMs: m.visibleAtMs,
+	}
 }
 
 // peek returns messages with dots above after, and whether there are more.
@@ -157,29 +216,14 @@ func (q *contents) peek(after Dot, most int, nowMs int64) (found []queue.Peeked,
 	size := 0
 	q.messages.AscendGreaterOrEqual(message{dot: after + 1}, func(stored message) bool {
 		size += int(sizeOf(stored.send))
-		if more = len(found) == most || len(found) > 0 && size > peekBytesMax; more {
+		if more = len(found) == most || len(found) > 0 && size > queue.ScanBytesMax; more {
 			return false
 		}
-		state := queue.StateVisible
-		switch {
-		case stored.visibleAtMs <= nowMs:
-		case stored.receives == 0:
-			state = queue.StateDelayed
-		default:
-			state = queue.StateInFlight
-		}
-		found = append(found, queue.Peeked{
-			Message: stored.delivery(), ToDelete: queue.Handle{Seq: uint64(stored.dot), Receive: queue.AnyReceipt}, State: state,
-			VisibleAtMs: stored.visibleAtMs,
-		})
+		found = append(found, stored.toPeeked(nowMs))
 		return true
 	})
 	return found, more
 }
-
-// peekBytesMax bounds the bodies and attributes of one Peek. Only a first message that is larger by itself may exceed
-// it.
-const peekBytesMax = 1 << 20
 
 // Unshipped returns how many messages that this host has accepted are on no other disk, and the age of the oldest. They
 // are lost if this host's disk is. Only an asynchronous queue acknowledges such messages.

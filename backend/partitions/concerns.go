@@ -34,7 +34,8 @@ func (c *Client) MostReceived(ctx context.Context, account,
 	if err != nil {
 		return message, false, err
 	}
-	oldest, err := c.Peek(ctx, record, nil, oldestExamined) // the nil cursor begins at the oldest message
+	oldest, err := c.First(ctx, record, Cursor{},
+		queue.ScanQuery{Limit: oldestExamined, NoBodies: true, Class: queue.Received})
 	for i := range oldest {
 		if m := &oldest[i].Message; m.Receive > message.Receive { // Receive is the receive count
 			message = queue.Message{MessageID: m.MessageID, Receive: m.Receive, Group: m.Group,

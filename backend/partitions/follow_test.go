@@ -26,10 +26,8 @@ func (migrated) Stats(context.Context, uint16, queue.PartitionID) (queue.Stats, 
 	return queue.Stats{Floor: 2}, nil
 }
 
-func (migrated) Peek(_ context.Context, slot uint16, _ queue.PartitionID, _ uint64, _ int) ([]queue.Peeked, error) {
-	found := queue.Peeked{}
-	found.Seq = 1
-	return []queue.Peeked{found}[:slot], nil
+func (migrated) Scan(_ context.Context, slot uint16, _ queue.PartitionID, _ *queue.ScanQuery) (*queue.ScanPage, error) {
+	return &queue.ScanPage{Messages: make([]queue.Scanned, slot), Absent: slot == 0, Done: true}, nil
 }
 
 func (migrated) Groups(_ context.Context, slot uint16, _ queue.PartitionID, _ int) ([]queue.GroupStats, int64, error) {
@@ -45,12 +43,9 @@ func TestReadsFollowAPartition(t *testing.T) {
 	old, newer := deadQueue(2, 1, 1), deadQueue(2, 2, 1)
 	newer.Slots[0] = 1
 	c := NewClient(nodetest.RealHost(t), fixedRecords{"dead": newer}, migrated{})
-	messages, err := c.Peek(t.Context(), old, nil, 10)
+	messages, err := c.First(t.Context(), old, Cursor{}, queue.ScanQuery{Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, messages, 1)
-	_, found, err := c.PeekOne(t.Context(), old, 0, 1)
-	require.NoError(t, err)
-	require.True(t, found)
 	groups, _, err := c.Groups(t.Context(), old, 10)
 	require.NoError(t, err)
 	require.Len(t, groups, 1)

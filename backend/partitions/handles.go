@@ -138,7 +138,7 @@ func (c *Client) followSplit(ctx context.Context, record *catalog.Queue, oldPart
 	var command queue.Command
 	add(&command)
 	notFound := queue.OK // the code of a partition that does not have the message
-	if command.Kind == queue.KindVisibility {
+	if command.Kind != queue.KindDelete {
 		notFound = queue.NotInFlight
 	}
 	var firstErr error

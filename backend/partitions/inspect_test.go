@@ -40,9 +40,9 @@ func (s states) Stats(_ context.Context, slot uint16, id queue.PartitionID) (que
 	return stats, nil
 }
 
-func (s states) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,
-	most int) ([]queue.Peeked, error) {
-	return s.slots[slot].Peek(id, after, most, 1), nil
+func (s states) Scan(_ context.Context, slot uint16, id queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
+	return s.slots[slot].Scanner(id, 1).Page(query, nil)
 }
 
 func (s states) Groups(_ context.Context, slot uint16, id queue.PartitionID,
@@ -154,30 +154,6 @@ func TestAQueueHasANameIfAPartitionKnowsIt(t *testing.T) {
 		require.Len(t, queues, 1)
 		require.Equal(t, []string{"1", "q"}, []string{queues[0].Account, queues[0].Name})
 	}
-}
-
-func TestPeekGoesOnWhereItEnded(t *testing.T) {
-	slots, record := spread(t)
-	c := NewClient(nodetest.RealHost(t), nil, slots)
-	after := map[int]uint64{}
-	var bodies []string
-	for {
-		found, err := c.Peek(t.Context(), record, after, 2)
-		require.NoError(t, err)
-		if len(found) == 0 {
-			break
-		}
-		for i := range found {
-			bodies, after[found[i].Partition] = append(bodies, string(found[i].Body)), found[i].Seq
-		}
-	}
-	one, ok, err := c.PeekOne(t.Context(), record, 1, 2)
-	require.NoError(t, err)
-	require.Equal(t, []any{true, "wide-1-1"}, []any{ok, string(one.Body)})
-	_, ok, err = c.PeekOne(t.Context(), record, 1, 9)
-	require.NoError(t, err)
-	require.False(t, ok)
-	require.Equal(t, []string{"wide-0-0", "wide-1-0", "wide-0-1", "wide-1-1", "wide-0-2", "wide-1-2"}, bodies)
 }
 
 // The partitions of a consumer group have the retention of the log or that of the group.

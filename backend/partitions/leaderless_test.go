@@ -37,9 +37,9 @@ func (r recorded) Stats(context.Context, uint16, queue.PartitionID) (queue.Stats
 	return queue.Stats{}, nil
 }
 
-func (r recorded) Peek(context.Context, uint16, queue.PartitionID, uint64, int) ([]queue.Peeked, error) {
-	r["Peek"] = true
-	return nil, nil
+func (r recorded) Scan(context.Context, uint16, queue.PartitionID, *queue.ScanQuery) (*queue.ScanPage, error) {
+	r["Scan"] = true
+	return &queue.ScanPage{}, nil
 }
 
 func (r recorded) Groups(context.Context, uint16, queue.PartitionID, int) ([]queue.GroupStats, int64, error) {
@@ -60,7 +60,7 @@ type slotMethods struct{ Backend }
 func (b *twoBackends) Leaderless() backend.Partitions { return b.leaderless }
 
 func TestTheRecordChoosesTheBackend(t *testing.T) {
-	all := recorded{"Do": true, "Wait": true, "Stats": true, "Peek": true, "Groups": true}
+	all := recorded{"Do": true, "Wait": true, "Stats": true, "Scan": true, "Groups": true}
 	for mode, hasLeader := range map[string]bool{
 		catalog.ReplicateLeader: true, catalog.ReplicateLeaderless: false, catalog.ReplicateAsynchronous: false,
 	} {
@@ -74,7 +74,7 @@ func TestTheRecordChoosesTheBackend(t *testing.T) {
 			require.NoError(t, err)
 			_, err = c.Stats(t.Context(), record)
 			require.NoError(t, err)
-			_, err = c.Peek(t.Context(), record, nil, 1)
+			_, err = c.Scan(t.Context(), record, Cursor{}, queue.ScanQuery{Limit: 1})
 			require.NoError(t, err)
 			_, _, err = c.Groups(t.Context(), record, 1)
 			require.NoError(t, err)

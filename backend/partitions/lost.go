@@ -59,7 +59,7 @@ func (c *Client) Salvage(ctx context.Context, record *catalog.Queue, partition i
 	var found []Peeked
 	for i := range segments {
 		for _, m := range segments[i].Found {
-			found = append(found, Peeked{Partition: partition, Peeked: m})
+			found = append(found, Peeked{Partition: partition, Scanned: queue.Scanned{Peeked: m}})
 		}
 	}
 	return found, nil

@@ -110,11 +110,15 @@ func cannotReturn(record *catalog.Queue, m *queue.PendingMove) bool {
 	if m.ArrivedMs == 0 {
 		return false
 	}
-	// If the queue is newer than the dead letter, the message came from an earlier queue with the same name.
-	wasRecreated := record.CreatedMs > m.ArrivedMs+clockSkewMax.Milliseconds()
 	// The dead letters of a topic's FIFO subscription lose their group in a standard dead-letter queue.
 	lacksGroup := record.FIFO && m.Moved.Group == ""
-	return wasRecreated || lacksGroup
+	return IsNewerThanDeadLetter(record, m.ArrivedMs) || lacksGroup
+}
+
+// IsNewerThanDeadLetter reports whether a queue was created after a dead letter had arrived in its dead-letter queue.
+// The message then came from an earlier queue with the same name.
+func IsNewerThanDeadLetter(record *catalog.Queue, arrivedMs int64) bool {
+	return record.CreatedMs > arrivedMs+clockSkewMax.Milliseconds()
 }
 
 // lastMoveWhile returns the move number at the end of the longest prefix of messages for which belongs is true, or 0 if

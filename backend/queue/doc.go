@@ -88,6 +88,7 @@
 //	check.go         validation of commands
 //	limits.go        limits
 //	level.go         protocol versions
+//	level12.go       what only the last release's level needs
 //	replay.go        the rules of earlier releases
 //
 // The scripts in testdata show each rule at work.

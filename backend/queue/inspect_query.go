@@ -109,6 +109,8 @@ type ScanPage struct {
 	// Splits is how many entries of Settings.SplitFrom are in effect in this partition. A split of a FIFO queue takes
 	// messages to a new partition, where the scan must continue too. Splits is AllSplits if that cannot happen.
 	Splits uint16
+	// Absent is true if the slot does not have the partition. It has never been used, or has migrated.
+	Absent bool
 }
 
 // AllSplits is the ScanPage.Splits of a partition from which no message will go to another partition.
@@ -188,11 +190,12 @@ func (m *Scanned) Fields(f *msgpack.Fields) {
 
 // Fields implements msgpack.Record. After decoding, the messages share memory with the input.
 func (p *ScanPage) Fields(f *msgpack.Fields) {
-	f.Begin(6)
+	f.Begin(7)
 	msgpack.Records(f, &p.Messages, ScanMax)
 	f.Record(&p.Next)
 	f.Bool(&p.Done)
 	f.Int(&p.Examined)
 	f.Bool(&p.Incomplete)
 	msgpack.Number(f, &p.Splits, AllSplits)
+	f.Bool(&p.Absent)
 }

@@ -127,6 +127,7 @@ func (s *Scanner) build(q *ScanQuery, readRecords RecordReader) (*pageBuilder, e
 	b.page.Next.StartedMs = cmp.Or(q.After.StartedMs, s.nowMs)
 	if s.p == nil {
 		b.page.Done = true
+		b.page.Absent = true
 		return b, nil
 	}
 	if s.p.settings.FIFO {
@@ -421,6 +422,7 @@ func (b *pageBuilder) toScanned(c *candidate) Scanned {
 	scanned := Scanned{
 		Peeked: c.toPeeked(b.nowMs), ArrivedMs: c.arrivedMs(), Bytes: c.content.size(), Position: c.position,
 	}
+	scanned.ToDelete = Handle{Seq: c.seq, Receive: AnyReceipt}
 	if at := scheduleIndex(b.p.schedules, c.seq); at >= 0 {
 		scanned.Schedule = b.p.schedules[at].rule
 	}

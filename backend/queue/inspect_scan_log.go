@@ -11,6 +11,13 @@ import (
 // The partition may load messages between two pages, which gives them real sequence numbers. The scan then finds them
 // among the partition's own messages. It recognizes those that it has listed before by their numbers in the log.
 
+// IgnoreLog makes the Scanner list only the partition's own messages.
+func (s *Scanner) IgnoreLog() {
+	if s.p != nil {
+		s.p.log = nil
+	}
+}
+
 // wasListedFromLog reports whether m is the copy of a message that an earlier page has listed directly from the log.
 func (b *pageBuilder) wasListedFromLog(m *message) bool {
 	reached := b.page.Next.LogSeq

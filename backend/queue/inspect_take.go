@@ -185,6 +185,18 @@ func (p *partition) executeTake(c *Command) *Result {
 	return result
 }
 
+// CodeAfterTake returns the code for the delete of a message with a handle from a scan, given the code of its take.
+func (h Handle) CodeAfterTake(code Code) Code {
+	switch {
+	case code != NotInFlight:
+		return code
+	case h.Seq >= deferredSeqBit: // it may have become due, or have been loaded from a log, under a new number
+		return HandleExpired
+	default:
+		return OK // as for any message that is gone
+	}
+}
+
 // deleted returns how many messages a take has deleted.
 func (t *Take) deleted(result *Result) (messages uint64) {
 	for _, code := range result.Codes {

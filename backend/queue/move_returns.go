@@ -92,19 +92,29 @@ func (m *message) targetFor(t *TaskState) (Target, bool) {
 	}
 
 	from, known := OriginOf(sourceARN, m.content.senderID)
+	return t.policy.targetOf(t.Target, from, known, m.seq)
+}
+
+// TargetFor returns the queue to which a task with this policy and the given target would move a message, or false if
+// the message would stay. from and known are the results of OriginOf.
+func (r *ReturnPolicy) TargetFor(target, from Target, known bool) (Target, bool) {
+	return r.targetOf(target, from, known, AllMessages)
+}
+
+func (r *ReturnPolicy) targetOf(target, from Target, known bool, seq uint64) (Target, bool) {
 	if !known {
-		if !hasTarget {
+		if target == (Target{}) {
 			return Target{}, false
 		}
-		from = t.Target
+		from = target
 	}
-	at, listed := slices.BinarySearchFunc(t.policy.Excluded, Exclusion{Origin: from}, CompareExclusions)
-	if listed && m.seq <= t.policy.Excluded[at].ThroughSeq {
+	at, listed := slices.BinarySearchFunc(r.Excluded, Exclusion{Origin: from}, CompareExclusions)
+	if listed && seq <= r.Excluded[at].ThroughSeq {
 		return Target{}, false
 	}
-	if t.selectsByOrigin() {
-		selected := from.Account == t.Target.Account && strings.HasPrefix(from.Name, t.policy.Prefix)
-		return t.Target, selected
+	if r.Prefix != "" {
+		selected := from.Account == target.Account && strings.HasPrefix(from.Name, r.Prefix)
+		return target, selected
 	}
 	return from, true
 }

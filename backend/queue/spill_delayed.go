@@ -1,7 +1,5 @@
 package queue
 
-import "slices"
-
 // Messages with long delays (deferred messages; see delay.go) can be many, and can wait for years. So the slot's leader
 // spills those that are due last into segments of their own (batches of messages on disk; see spill.go). It reloads
 // such a segment shortly before its first message is due:
@@ -143,23 +141,6 @@ func (p *partition) spilledExpired(l *segmentList, number uint64, m *message, no
 	default:
 		return p.expired(m, nowMs)
 	}
-}
-
-// SegmentsToDelete returns the delayed segments that must be reloaded before the delete command c. An operator can
-// delete a message in such a segment with a handle from Peek, but only resident messages can be deleted.
-func (s *State) SegmentsToDelete(c *Command) (segments []PendingReload) {
-	p := s.partition(c.Partition)
-	for _, handle := range c.Deletes {
-		if p == nil || !handle.FromPeek() {
-			continue
-		}
-		number := uint64(handle.Receive &^ inSegmentBit) // the number of the message's segment
-		listed := slices.ContainsFunc(segments, func(r PendingReload) bool { return r.Segment.ID.Number == number })
-		if seg, ok := p.spilledDelayed.byNumber(number); ok && !listed {
-			segments = append(segments, s.pendingReload(p, &seg))
-		}
-	}
-	return segments
 }
 
 // delayedPeekSeq returns the artificial sequence number for the message at the given index of a delayed segment, which

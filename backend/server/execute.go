@@ -61,6 +61,10 @@ func (s *Server) execute(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
+	if request.Kind == queue.KindTake { // adds no messages, and is not rate limited
+		take(call, target, &request)
+		return
+	}
 	// A retry must reach the log. It skips the shortcut for empty receives, and the checks for splits, caps and space.
 	if !request.Retry {
 		if request.Kind == queue.KindReceive {
@@ -170,27 +174,13 @@ func (s *Server) reply(call *rpc.Call, target *slot.Slot, request *backend.Execu
 		replyToReceive(call, target, request, result)
 		return
 	}
-	// An operator can delete a delayed message that was never received. If that message is spilled to disk, the state
+	// A handle from a scan can delete a message that was never received. If that message is spilled to disk, the state
 	// machine cannot find it, and reports HandleExpired.
 	missedMessages := request.Kind == queue.KindDelete && slices.Contains(result.Codes, queue.HandleExpired)
-	if missedMessages && s.deleteSpilled(call, target, request, result) {
+	if missedMessages && deleteSpilled(call, target, request, result) {
 		return
 	}
 	call.Reply(result.Encode())
-}
-
-// deleteSpilled handles an operator's delete of delayed messages that are spilled to disk. The state machine has
-// already applied the delete once, with the result firstResult, and has not found these messages. deleteSpilled reloads
-// and deletes them, and then replies. If the delete refers to no such message, it returns false and does not reply.
-func (s *Server) deleteSpilled(call *rpc.Call, target *slot.Slot, request *backend.Execute,
-	firstResult *queue.Result) bool {
-	return target.DeleteSpilled(request.Command, firstResult, func(result *queue.Result, err error) {
-		if err != nil {
-			call.Fail(remoteError(target, err))
-			return
-		}
-		call.Reply(result.Encode())
-	})
 }
 
 // replyToReceive sends the result of a receive. A receive may start to move messages to the dead-letter queue. If its

@@ -21,26 +21,27 @@ func (s *Server) list(call *rpc.Call, q *backend.ListRequest) (*backend.ListResp
 	return s.listSlot(call.Context(), q.Slot, &q.Query)
 }
 
-func (s *Server) peek(call *rpc.Call, q *backend.PeekRequest) (*backend.PeekResponse, error) {
+func (s *Server) scan(call *rpc.Call, q *backend.ScanRequest) (*queue.ScanPage, error) {
 	if !q.Partition.HasLeader() {
-		if q.After == queue.Latest { // the caller wants to follow new messages as they arrive
-			return nil, &rpc.RemoteError{
-				Code:    rpc.CodeBadRequest,
-				Message: "the messages of a leaderless queue have no order, so new messages cannot be followed",
-			}
-		}
 		member, err := s.servingMember(q.Slot)
 		if err != nil {
 			return nil, err
 		}
-		return &backend.PeekResponse{Found: member.Peek(q.Partition.Queue, q.After, q.MaxCount)}, nil
+		return member.Scan(q.Partition.Queue, &q.Query), nil
 	}
 	slot, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
-	found, err := slot.Peek(call.Context(), q.Partition, q.After, q.MaxCount)
-	return &backend.PeekResponse{Found: found}, remoteError(slot, err)
+	page, err := slot.Scan(call.Context(), q.Partition, &q.Query)
+	return page, remoteError(slot, err)
+}
+
+// peek serves frontends of level 12.
+func (s *Server) peek(call *rpc.Call, q *backend.PeekRequest) (*backend.PeekResponse, error) {
+	return q.Serve(func(query *queue.ScanQuery) (*queue.ScanPage, error) {
+		return s.scan(call, &backend.ScanRequest{Slot: q.Slot, Partition: q.Partition, Query: *query})
+	})
 }
 
 func (s *Server) groups(call *rpc.Call, q *backend.GroupsRequest) (*backend.GroupsResponse, error) {

@@ -26,7 +26,8 @@ func TestLookingChangesNothing(t *testing.T) {
 	defer cancel()
 	c := partitions.NewClient(w.host, w.records, w.client)
 	for range 100 {
-		found, err := c.Peek(ctx, &catalog.Queue{ID: partition.Queue, Slots: []uint16{slot0}}, nil, 10)
+		found, err := c.First(ctx, &catalog.Queue{ID: partition.Queue, Slots: []uint16{slot0}}, partitions.Cursor{},
+			queue.ScanQuery{Limit: 10})
 		require.NoError(t, err)
 		require.Len(t, found, 3)
 		require.Equal(t, "0", string(found[0].Body))

@@ -155,6 +155,7 @@ func (s *Server) registerHandlers(server *rpc.Server) {
 	server.Handle(backend.MethodStats, s.stats)
 	server.Handle(backend.MethodHistory, s.history)
 	backend.Handle(server, backend.ListRPC, s.list)
+	backend.Handle(server, backend.ScanRPC, s.scan)
 	backend.Handle(server, backend.PeekRPC, s.peek)
 	backend.Handle(server, backend.UsageRPC, s.usage)
 	backend.Handle(server, backend.GroupsRPC, s.groups)

@@ -88,6 +88,8 @@
 //
 // Operators and monitoring:
 //
-//	inspect.go            looking at messages without receiving them
+//	inspect_scan.go       listing messages without receiving them
+//	inspect_take.go       deleting or moving chosen messages
+//	inspect.go            message groups, and the history of a message
 //	stats.go              counts, usage and request rates
 package slot

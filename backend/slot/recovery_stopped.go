@@ -92,25 +92,30 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 		return use(onlyWithBodies(found))
 	}
 
-	// First list the messages in memory. For a consumer group, Peek continues with messages that are only in the group's
-	// message log. Their sequence numbers have NotLoadedBit set, and they are left out here.
-	isOnlyInLog := func(m queue.Peeked) bool { return m.Seq >= queue.NotLoadedBit }
-	var after uint64
-	for {
-		found := s.state.Peek(id, after, queue.PeekMax, atLastEntry)
-		if first := slices.IndexFunc(found, isOnlyInLog); first >= 0 {
-			found = found[:first]
+	readRecords := func(segment *queue.Segment) ([]byte, error) {
+		records, err := s.store.Get(segment)
+		if err != nil {
+			unread[segment.ID] = true
+			return nil, nil // the scan continues without its messages
 		}
-		if len(found) == 0 {
-			break
-		}
-		after = found[len(found)-1].Seq
-		if err := visit(found); err != nil {
+		return records, nil
+	}
+	scanner := s.state.Scanner(id, atLastEntry)
+	scanner.IgnoreLog()
+	for query := (queue.ScanQuery{Limit: queue.ScanMax, Follow: true}); ; {
+		page, err := scanner.Page(&query, readRecords)
+		if err != nil {
 			return err
 		}
+		found := make([]queue.Peeked, len(page.Messages))
+		for i := range found {
+			found[i] = page.Messages[i].Peeked
+		}
+		if err := visit(found); err != nil || page.Done {
+			return err
+		}
+		query.After = page.Next
 	}
-	// Then list the messages in segments.
-	return s.state.PeekSpilled(id, atLastEntry, s.readOrSkip, visit)
 }
 
 // readOrSkip returns the bytes of a segment. If they cannot be read, it counts the segment and returns neither bytes

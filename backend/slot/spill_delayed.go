@@ -2,7 +2,6 @@ package slot
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"chasqui/backend/queue"
@@ -99,48 +98,4 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 	// If a short delay ends within two normal polls (Ahead/2), the next normal poll could be too late for it.
 	shortDelayEndsSoon := nextShortDueMs <= nowMs+s.limits.Ahead.Milliseconds()/2
 	return due[:n], heldBack || shortDelayEndsSoon
-}
-
-// DeleteSpilled completes an operator's delete of delayed messages that are on disk, where the state machine cannot
-// delete them. command is the encoded delete, and first is the result of its first execution.
-//
-// In the background, DeleteSpilled reloads these messages, executes the delete again, and calls done. The result that
-// done gets keeps the first execution's codes for all other messages. DeleteSpilled returns false, and does not call
-// done, if the delete refers to no message on disk or if the slot is closed.
-func (s *Slot) DeleteSpilled(command []byte, first *queue.Result, done func(result *queue.Result, err error)) bool {
-	c, err := queue.DecodeCommand(command)
-	if err != nil {
-		return false
-	}
-	s.mu.Lock()
-	segments := s.state.SegmentsToDelete(&c)
-	s.mu.Unlock()
-	if len(segments) == 0 {
-		return false
-	}
-
-	// Remove the three fields of the client session. Otherwise the command would count as a retry, and would get its first
-	// result again.
-	c.Session = 0
-	c.Seq = 0
-	c.LowWater = 0
-	return s.tasks.Go(fmt.Sprintf("slot %d deletes stored messages", s.number), func(ctx context.Context) {
-		if err := s.proposeReloads(ctx, segments); err != nil {
-			done(nil, err)
-			return
-		}
-		applied, err := s.replica.Propose(ctx, c.Encode())
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		result := applied.(*queue.Result)
-		result.HeldMs += first.HeldMs // for monitoring: how long consumers held the deleted messages
-		for i := range result.Codes {
-			if first.Codes[i] != queue.HandleExpired { // a message on disk had HandleExpired
-				result.Codes[i] = first.Codes[i]
-			}
-		}
-		done(result, nil)
-	})
 }

@@ -56,26 +56,22 @@ func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, messages, stats.Delayed)
 
-		var found []queue.Peeked
-		for after := uint64(0); ; after = found[len(found)-1].Seq {
-			page, err := s.Peek(t.Context(), partition, after, 7)
+		var found []queue.Scanned
+		query := &queue.ScanQuery{Limit: 7}
+		for done := false; !done; {
+			page, err := s.Scan(t.Context(), partition, query)
 			require.NoError(t, err)
-			if len(page) == 0 {
-				break
-			}
-			found = append(found, page...)
+			found = append(found, page.Messages...)
+			query.After = page.Next
+			done = page.Done
 		}
 		require.Len(t, found, messages)
 		at := func(n int) int {
 			id := [16]byte{byte(n), byte(n >> 8)}
-			return slices.IndexFunc(found, func(m queue.Peeked) bool { return m.MessageID == id })
+			return slices.IndexFunc(found, func(m queue.Scanned) bool { return m.MessageID == id })
 		}
 		gone := []int{5, 100} // one is in memory
 		stored := found[at(gone[1])]
-		require.GreaterOrEqual(t, stored.Seq, uint64(queue.DelayedSegmentBits))
-		one, err := s.Peek(t.Context(), partition, stored.Seq-1, 1)
-		require.NoError(t, err)
-		require.Equal(t, []queue.Peeked{stored}, one)
 		remove := queue.Command{
 			Partition: partition, SettingsVersion: 1, Kind: queue.KindDelete,
 			Deletes: []queue.Handle{found[at(gone[0])].ToDelete, stored.ToDelete},
@@ -83,12 +79,11 @@ func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
 		first := s.do(t, remove)
 		require.Equal(t, []queue.Code{queue.OK, queue.HandleExpired}, first.Codes)
 		deleted := make(chan *queue.Result, 1)
-		require.True(t, s.DeleteSpilled(remove.Encode(), first, func(result *queue.Result, err error) {
+		require.True(t, s.DeleteSpilled(t.Context(), &remove, first, func(result *queue.Result, err error) {
 			require.NoError(t, err)
 			deleted <- result
 		}))
 		require.Equal(t, []queue.Code{queue.OK, queue.OK}, (<-deleted).Codes)
-		require.False(t, s.DeleteSpilled(remove.Encode(), first, nil))
 
 		for n := range messages {
 			time.Sleep(time.Until(began.Add(time.Duration(n+1)*apart + time.Second)))

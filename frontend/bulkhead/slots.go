@@ -105,10 +105,10 @@ func (s *Slots) Stats(ctx context.Context, number uint16, partition queue.Partit
 	return limited{s.Backend, s}.Stats(ctx, number, partition)
 }
 
-// Peek implements partitions.Backend. It can fail like Do.
-func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
-	limit int) ([]queue.Peeked, error) {
-	return limited{s.Backend, s}.Peek(ctx, number, partition, after, limit)
+// Scan implements partitions.Backend. It can fail like Do.
+func (s *Slots) Scan(ctx context.Context, number uint16, partition queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
+	return limited{s.Backend, s}.Scan(ctx, number, partition, query)
 }
 
 // List implements partitions.Backend. It can fail like Do.
@@ -147,11 +147,11 @@ func (l limited) Stats(ctx context.Context, number uint16, partition queue.Parti
 	})
 }
 
-// Peek implements backend.Partitions.
-func (l limited) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
-	limit int) ([]queue.Peeked, error) {
-	return readOnlyCall(ctx, l.slots, number, func(ctx context.Context) ([]queue.Peeked, error) {
-		return l.Partitions.Peek(ctx, number, partition, after, limit)
+// Scan implements backend.Partitions.
+func (l limited) Scan(ctx context.Context, number uint16, partition queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
+	return readOnlyCall(ctx, l.slots, number, func(ctx context.Context) (*queue.ScanPage, error) {
+		return l.Partitions.Scan(ctx, number, partition, query)
 	})
 }
 

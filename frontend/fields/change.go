@@ -26,8 +26,8 @@ func (m *Message) Meets(c Condition) bool {
 
 // Change chooses messages, and gives them another value before they are sent back.
 type Change struct {
-	Where *Condition // nil chooses all
-	Set   *Field     // nil changes nothing
+	Where *Condition `json:"where,omitempty"` // nil chooses all
+	Set   *Field     `json:"set,omitempty"`   // nil changes nothing
 }
 
 // Apply changes a message, and reports whether it is chosen. The error says why a chosen message cannot be changed. If

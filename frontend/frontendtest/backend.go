@@ -1,7 +1,6 @@
 package frontendtest
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -26,7 +25,13 @@ func (w *World) Execute(slot uint16, command *queue.Command) (*queue.Result, err
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	w.Commands = append(w.Commands, *command)
+	if err := w.prepare(slot, command); err != nil {
+		return nil, err
+	}
 	result := w.Slots[slot].Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*queue.Result)
+	if command.Kind == queue.KindSend || command.Kind == queue.KindTransfer {
+		w.spill(slot, command.Partition)
+	}
 	close(w.changed)
 	w.changed = make(chan struct{})
 	received, err := queue.DecodeResult(result.Encode())
@@ -85,7 +90,7 @@ func (w *World) Do(ctx context.Context, call backend.Call, slot uint16, command 
 		return &queue.Result{}, nil
 	}
 	result, err := w.Execute(slot, command)
-	if err == nil && command.Kind == queue.KindReceive {
+	if err == nil && (command.Kind == queue.KindReceive || command.Kind == queue.KindTake) {
 		err = w.Move()
 	}
 	return result, err
@@ -96,6 +101,7 @@ func (w *World) Wait(ctx context.Context, slot uint16, id queue.PartitionID, ver
 	until := w.Host.Clock.Now().Add(wait)
 	for {
 		w.Mu.Lock()
+		w.reload(slot, id)
 		machine, now := w.Slots[slot], w.NowMs()
 		settings, _ := machine.Settings(id)
 		found := machine.Receivable(id, now) || settings.Version != version
@@ -167,17 +173,6 @@ func (w *World) Consumers(_ context.Context, _ uint16, id uint64) ([]backend.Con
 	defer w.Mu.Unlock()
 	other := func(c backend.Consumer) bool { return id != 0 && c.Queue != id }
 	return slices.DeleteFunc(slices.Clone(w.Reported), other), nil
-}
-
-func (w *World) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,
-	most int) ([]queue.Peeked, error) {
-	w.Mu.Lock()
-	defer w.Mu.Unlock()
-	found := w.Slots[slot].Peek(id, after, most, w.NowMs())
-	for i := range found {
-		found[i].Body = bytes.Clone(found[i].Body) // as it comes over the network
-	}
-	return found, nil
 }
 
 func (w *World) LostSegments(

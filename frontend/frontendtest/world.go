@@ -27,6 +27,9 @@ import (
 // World is a cluster without network, disks and replicas. It has the real state machines, and applies each command at
 // once, under a lock. It is the Catalog and the Backend of its frontends. Each frontend has its own Records.
 type World struct {
+	// KeepsInMemory turns the spilling of messages off; see backlog.go.
+	KeepsInMemory bool
+
 	Host node.Host
 
 	Mu       sync.Mutex // guards the fields below

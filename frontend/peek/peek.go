@@ -38,14 +38,17 @@ type Request struct {
 // Message is a message as it lies in its queue.
 type Message struct {
 	ID string `json:"id"`
-	// Partition and Seq say where the message is.
-	Partition int    `json:"partition"`
-	Seq       uint64 `json:"sequence_number"`
+	// Address names the message in a Take or a Filter. Partition and Seq are parts of it.
+	Address   Address `json:"address,omitzero"`
+	Partition int     `json:"partition"`
+	Seq       uint64  `json:"sequence_number"`
 	// State is visible, in flight, delayed or moving, which means to another queue.
 	State string `json:"state"`
 	// VisibleAt is the time from which the message is visible.
 	VisibleAt time.Time `json:"visible_at"`
 	Sent      time.Time `json:"sent"`
+	// Arrived is when the message came to this queue. For a dead letter, that is later than Sent.
+	Arrived time.Time `json:"arrived,omitzero"`
 	// Receives is how often the message has been received, in all queues.
 	Receives        uint32      `json:"receives"`
 	Group           string      `json:"group,omitempty"`

@@ -34,3 +34,16 @@ func Schedules(partitions int, now time.Time, page func(after map[int]uint64) ([
 		}
 	}
 }
+
+// AsSchedule describes a message that has a Schedule.
+func (m *Message) AsSchedule(now time.Time) Schedule {
+	schedule := Schedule{Body: m.Body, ReceiptHandle: m.ReceiptHandle}
+	name, rest, _ := strings.Cut(m.Schedule, "; ")
+	schedule.Name = name
+	schedule.Cron, schedule.Zone, _ = strings.Cut(rest, "; ")
+	// While its next time is being computed, a schedule has the longest possible delay.
+	if m.VisibleAt.Sub(now) < queue.LongDelayMsMax*time.Millisecond/2 {
+		schedule.Next = &m.VisibleAt
+	}
+	return schedule
+}

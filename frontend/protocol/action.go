@@ -55,6 +55,8 @@ var actions = actionsByName([]*Action{
 	action("StartMessageMoveTask", PriorityAdministration, startMoveTask),
 	action("CancelMessageMoveTask", PriorityAdministration, cancelMoveTask),
 	action("ListMessageMoveTasks", PriorityAdministration, listMoveTasks),
+	action(ScanAction, PriorityAdministration, inspect),
+	action(TakeAction, PriorityAdministration, inspect),
 
 	action("SendMessage", PrioritySend, sendMessage),
 	action("SendMessageBatch", PrioritySend, sendMessageBatch),

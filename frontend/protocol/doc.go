@@ -19,6 +19,7 @@
 //	action.go            the table of actions
 //	codec.go             the interfaces that a protocol implements, and errors
 //	parameter.go         the kinds of parameters, and how each is decoded
+//	inspect.go           the two actions that chasqui adds
 //	messages.go          the requests and responses about messages
 //	queues.go            the requests and responses about queues
 //

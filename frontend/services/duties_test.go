@@ -186,10 +186,10 @@ func (m *crewMember) Do(ctx context.Context, call backend.Call, slot uint16, c *
 	return result, err
 }
 
-func (m *crewMember) Peek(ctx context.Context, slot uint16, id queue.PartitionID, after uint64,
-	most int) ([]queue.Peeked, error) {
-	found, err := m.World.Peek(ctx, slot, id, after, most)
-	if m.has(lostReceives) && len(found) > 0 {
+func (m *crewMember) Scan(ctx context.Context, slot uint16, id queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
+	found, err := m.World.Scan(ctx, slot, id, query)
+	if m.has(lostReceives) && err == nil && len(found.Messages) > 0 {
 		<-ctx.Done()
 		return nil, backend.ErrUnavailable
 	}

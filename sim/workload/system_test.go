@@ -276,11 +276,11 @@ func (s *system) Stats(_ context.Context, slot uint16, id queue.PartitionID) (qu
 	return stats, nil
 }
 
-func (s *system) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,
-	most int) ([]queue.Peeked, error) {
+func (s *system) Scan(_ context.Context, slot uint16, id queue.PartitionID,
+	query *queue.ScanQuery) (*queue.ScanPage, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.slots[slot].Peek(id, after, most, s.now().UnixMilli()), nil
+	return s.slots[slot].Scanner(id, s.now().UnixMilli()).Page(query, nil)
 }
 
 // stored returns the number of messages in all queues that are there.

@@ -72,6 +72,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodStats:   {"backend_stats", backendHost},
 	backend.MethodList:    {"backend_list", backendHost},
 	backend.MethodPeek:    {"backend_peek", backendHost},
+	backend.MethodScan:    {"backend_scan", backendHost},
 	backend.MethodUsage:   {"backend_usage", backendHost},
 	backend.MethodGroups:  {"backend_groups", backendHost},
 	backend.MethodHistory: {"backend_history", backendHost},
@@ -116,6 +117,8 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	encryption.MethodNeeded: {"keyring_needed", frontendHost},
 	peek.Method:             {"frontend_peek", frontendHost},
 	peek.MethodRemove:       {"frontend_remove", frontendHost},
+	peek.ScanRPC.Number:     {"frontend_scan", frontendHost},
+	peek.TakeRPC.Number:     {"frontend_take", frontendHost},
 }
 
 // Describe returns the name of a method, and the role of the hosts that a process with ownRole calls with it.
@@ -200,7 +203,8 @@ var callers = map[rpc.Method][]string{
 	backend.MethodHistory: {frontendHost, operator},
 	backend.MethodList:    {frontendHost, operator},
 	backend.MethodUsage:   {operator},
-	backend.MethodPeek:    {frontendHost, operator}, // operators cannot read sealed messages
+	backend.MethodPeek:    {frontendHost},
+	backend.MethodScan:    {frontendHost, operator}, // operators cannot read sealed messages
 	backend.MethodGroups:  {frontendHost, operator},
 
 	backend.MethodReportConsumers: {frontendHost},
@@ -236,6 +240,8 @@ var callers = map[rpc.Method][]string{
 	hostsetup.Method:        {operator},
 	peek.Method:             {operator},
 	peek.MethodRemove:       {operator},
+	peek.ScanRPC.Number:     {operator},
+	peek.TakeRPC.Number:     {operator},
 	encryption.Method:       {operator},
 	encryption.MethodHolds:  {operator},
 	encryption.MethodRewrap: {operator},

@@ -1,0 +1,213 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/fields"
+	"chasqui/frontend/peek"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+)
+
+// A scan lists the messages of a queue without receiving them. The backend hosts select messages by their IDs, times
+// and states. They have only ciphertext, so this file applies the conditions on the content.
+
+const (
+	// scanPatience is the time after which a page reads no further messages, so that the caller can show progress or stop.
+	scanPatience = time.Second
+	// searchesMax bounds the searches that a frontend runs at once, so that they leave CPU time for consumers. The others
+	// wait for their turn.
+	searchesMax = 2
+)
+
+// ScanPage is one page of a scan, with decrypted messages.
+type ScanPage struct {
+	Messages []Peeked
+	peek.Progress
+}
+
+// Scan returns one page of the messages of a queue. It does not check permissions: the caller must. The error is a
+// peek.Refusal if the request is invalid.
+func (s *Server) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
+	page, err := s.scan(ctx, record, request)
+	if errors.Is(err, partitions.ErrBadCursor) {
+		return nil, peek.Refusal(err.Error())
+	}
+	return page, err
+}
+
+func (s *Server) scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
+	query, cursor, err := scanQueryOf(record, request)
+	if err != nil {
+		return nil, err
+	}
+	if request.Follow && request.Cursor == "" {
+		cursor, err = s.partitions.ScanEnd(ctx, record)
+		return &ScanPage{Progress: peek.Progress{Cursor: cursor.String(), Done: true}}, err
+	}
+	if isSearch := needsContent(&request.Filter) || len(request.IDs) > 0; isSearch {
+		select {
+		case s.searches <- struct{}{}:
+			defer func() { <-s.searches }()
+		case <-ctx.Done():
+			return nil, errOverloaded
+		}
+	}
+
+	scan := pageCollector{server: s, record: record, request: request, text: fields.NewFilter(request.Text)}
+	page := &scan.page
+	began := s.host.Clock.Now()
+	for !page.Done && !scan.full && node.Since(s.host.Clock, began) < scanPatience {
+		stored, err := s.partitions.Scan(ctx, record, cursor, query)
+		if err != nil {
+			return nil, err
+		}
+		used, err := scan.add(ctx, stored.Messages)
+		if err != nil {
+			return nil, err
+		}
+		var examined int
+		cursor, examined, page.Done = stored.After(used)
+		page.Examined += examined
+		page.Incomplete = page.Incomplete || stored.Incomplete
+	}
+	page.Cursor = cursor.String()
+	return page, nil
+}
+
+func needsContent(filter *peek.Filter) bool { return filter.Text != "" || filter.Where != nil }
+
+// scanQueryOf returns what the backend hosts do of a request, and where they begin.
+func scanQueryOf(record *catalog.Queue, request *peek.Scan) (query queue.ScanQuery, cursor partitions.Cursor, _ error) {
+	switch {
+	case request.Limit < 1 || request.Limit > peek.ScanMax || len(request.IDs) > peek.ScanMax:
+		return query, cursor, peek.Refusal(fmt.Sprintf("a page has 1 to %d messages, and a filter at most as many IDs",
+			peek.ScanMax))
+	case request.Follow && request.Newest:
+		return query, cursor, peek.Refusal("a scan that follows a queue cannot list the newest message first")
+	case request.Follow && !record.HasLeader():
+		return query, cursor, peek.Refusal("the messages of a leaderless queue have no order, so they cannot be followed")
+	}
+	query = queue.ScanQuery{Limit: request.Limit, Newest: request.Newest, Follow: request.Follow, NoBodies: request.Brief}
+	if needsContent(&request.Filter) {
+		query.Limit = queue.ScanMax
+		query.NoBodies = false
+	}
+	if !request.Since.IsZero() {
+		query.FromMs = request.Since.UnixMilli()
+	}
+	if !request.Until.IsZero() {
+		query.UntilMs = max(1, request.Until.UnixMilli())
+	}
+	for _, text := range request.IDs {
+		id, ok := peek.ParseID(text)
+		if !ok {
+			return query, cursor, peek.Refusal(fmt.Sprintf("%q is not a message ID", text))
+		}
+		query.IDs = append(query.IDs, id)
+	}
+
+	var err error
+	query.States, err = statesOf(request.State)
+	if err != nil {
+		return query, cursor, err
+	}
+	switch {
+	case request.State == peek.Scheduled:
+		query.Class = queue.Recurring
+	case request.State == peek.InFlight:
+		query.Class = queue.Received // spares the search on the disks
+	case request.Follow:
+		query.Class = queue.Enqueued
+	}
+
+	cursor, err = partitions.ParseCursor(request.Cursor)
+	if address := request.Address; address != (peek.Address{}) {
+		query.Seqs = []uint64{address.Seq}
+		if request.Cursor == "" {
+			cursor = partitions.PartitionCursor(record, address.Partition)
+		}
+	}
+	return query, cursor, err
+}
+
+// statesOf converts a condition on the state. A partition keeps a schedule as a delayed message.
+func statesOf(state peek.State) (queue.StateSet, error) {
+	states := map[peek.State]queue.StateSet{
+		"": 0, peek.Visible: queue.States(queue.StateVisible), peek.InFlight: queue.States(queue.StateInFlight),
+		peek.Delayed: queue.States(queue.StateDelayed), peek.Moving: queue.States(queue.StateMoving), peek.Scheduled: 0,
+	}
+	set, ok := states[state]
+	if !ok {
+		return 0, peek.Refusal(fmt.Sprintf("%q is not the state of a message", state))
+	}
+	return set, nil
+}
+
+// pageCollector fills one ScanPage.
+type pageCollector struct {
+	server  *Server
+	record  *catalog.Queue
+	request *peek.Scan
+	text    fields.Filter
+
+	page  ScanPage
+	bytes int
+	full  bool
+}
+
+// add adds those of the stored messages that the filter selects, until the page is full. It returns how many it has
+// used up.
+func (c *pageCollector) add(ctx context.Context, stored []partitions.Peeked) (used int, err error) {
+	opener := &messageOpener{server: c.server, record: c.record, receipts: newReceiptCodec(c.record)}
+	if !c.request.Brief || needsContent(&c.request.Filter) {
+		opener.hasBodies = true
+		opener.decrypter, err = c.server.decrypterFor(ctx, c.record, stored)
+		if err != nil {
+			return 0, err
+		}
+	}
+	for ; used < len(stored) && !c.full; used++ {
+		m, err := opener.open(&stored[used])
+		if err != nil {
+			return 0, err
+		}
+		if !c.selects(&m) {
+			continue
+		}
+		if err := opener.describe(&m); err != nil {
+			return 0, err
+		}
+		if c.request.Brief {
+			m.DropBody()
+			m.Attributes = nil
+		}
+		c.page.Messages = append(c.page.Messages, m)
+		c.bytes += len(m.Body) + len(m.Message.Attributes)
+		c.full = len(c.page.Messages) == c.request.Limit || c.bytes >= queue.ScanBytesMax
+	}
+	return used, nil
+}
+
+// selects applies the conditions that the backend hosts have not applied.
+func (c *pageCollector) selects(m *Peeked) bool {
+	filter := &c.request.Filter
+	switch {
+	case filter.Address != (peek.Address{}) && filter.Address.ID != m.MessageID:
+		return false
+	case filter.State == peek.Delayed && m.Schedule != "":
+		return false
+	case !needsContent(filter):
+		return true
+	case m.Locked:
+		c.page.Locked++
+		return false
+	}
+	content := m.Fields()
+	return (filter.Text == "" || c.text.Match(content)) && (filter.Where == nil || content.Meets(*filter.Where))
+}
