@@ -16,15 +16,15 @@ import (
 	"chasqui/node/rpc"
 )
 
-// This file has the two ways to a scan (operator_scan.go) and a take (operator_take.go): the actions of the SQS API, for
-// anyone with an access key, and the RPC methods of operators.
+// This file has the two ways to a scan (operator_scan.go) and a take (operator_take.go): the actions of the SQS API,
+// for anyone with an access key, and the RPC methods of operators.
 
 // authorizeScan authorizes protocol.ScanAction. Whoever may receive the messages may see them.
 func (s *Server) authorizeScan(ctx context.Context, c *caller, _ protocol.Request) error {
 	return s.authorizeInspection(ctx, c, "ReceiveMessage")
 }
 
-// authorizeTake authorizes protocol.TakeAction on its queue. The take itself authorizes the destination of each message.
+// authorizeTake authorizes protocol.TakeAction on its queue. The take itself authorizes each destination.
 func (s *Server) authorizeTake(ctx context.Context, c *caller, _ protocol.Request) error {
 	return s.authorizeInspection(ctx, c, "ReceiveMessage", "DeleteMessage")
 }
@@ -119,7 +119,8 @@ func (s *Server) ServeScan(ctx context.Context, peer rpc.Peer, call *peek.Operat
 }
 
 // ServeTake serves peek.TakeRPC.
-func (s *Server) ServeTake(ctx context.Context, peer rpc.Peer, call *peek.OperatorCall[peek.Take]) (*peek.Taken, error) {
+func (s *Server) ServeTake(ctx context.Context, peer rpc.Peer,
+	call *peek.OperatorCall[peek.Take]) (*peek.Taken, error) {
 	if call.Request.Action == peek.Move {
 		return nil, peek.Refusal("messages can be moved only through the SQS API")
 	}

@@ -18,9 +18,9 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// A take deletes or moves messages that a scan has found, even while a consumer holds them. This file reads the messages
-// at the given addresses, decides about each, and sends the partitions one command for each batch. operator_move.go
-// finds the destinations of moves, and operator_remove.go has the checks and the audit records of removals.
+// A take deletes or moves messages that a scan has found, even while a consumer holds them. This file reads the
+// messages at the given addresses, decides about each, and sends the partitions one command for each batch.
+// operator_move.go finds the destinations of moves, and operator_remove.go has the checks and the audit records.
 
 const (
 	// takePatience is the time after which a take begins no further batch. A batch may wait a second for its moves.

@@ -108,8 +108,8 @@ func (s *Server) validateNewPermission(ctx context.Context, req *protocol.AddPer
 		}
 		// Batch actions cannot be named, because the permission for the single action covers them.
 		_, isAction := protocol.ActionNamed(action)
-		hasNoPermission := strings.HasSuffix(action, "Batch") || action == protocol.ScanAction || action == protocol.TakeAction
-		if action != "*" && (!isAction || hasNoPermission) {
+		isOwn := action == protocol.ScanAction || action == protocol.TakeAction // they have no permissions either
+		if action != "*" && (!isAction || isOwn || strings.HasSuffix(action, "Batch")) {
 			return invalidParameter("SQS:"+action, "ActionName",
 				"Please refer to the appropriate WSDL for a list of valid actions.")
 		}

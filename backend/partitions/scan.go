@@ -48,6 +48,13 @@ func PartitionCursor(record *catalog.Queue, partition int) Cursor {
 	return Cursor{queue: record.ID, places: []place{{partition: uint16(partition)}}}
 }
 
+// CursorAfter is like PartitionCursor, but begins after the message with a sequence number; see queue.PositionAfter.
+func CursorAfter(record *catalog.Queue, partition int, seq uint64) Cursor {
+	cursor := PartitionCursor(record, partition)
+	cursor.places[0].position = queue.PositionAfter(seq)
+	return cursor
+}
+
 // String returns the cursor as a text that is safe in a URL.
 func (c Cursor) String() string { return base64.RawURLEncoding.EncodeToString(msgpack.Encode(&c)) }
 
@@ -298,6 +305,11 @@ func (c *Client) First(ctx context.Context, record *catalog.Queue, cursor Cursor
 		cursor, _, done = page.After(len(page.Messages))
 	}
 	return found, nil
+}
+
+// Oldest returns up to limit of the oldest messages of a queue.
+func (c *Client) Oldest(ctx context.Context, record *catalog.Queue, limit int) ([]Peeked, error) {
+	return c.First(ctx, record, Cursor{}, queue.ScanQuery{Limit: limit})
 }
 
 // Take deletes or moves messages of one partition of a queue that has a leader. It returns a code for each message:

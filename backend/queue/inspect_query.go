@@ -85,6 +85,9 @@ type ScanPosition struct {
 	StartedMs int64
 }
 
+// PositionAfter returns the position after the message with a sequence number, in a partition that reads no log.
+func PositionAfter(seq uint64) ScanPosition { return ScanPosition{Seq: seq &^ deferredSeqBit} }
+
 // Scanned is a message in a page of a scan.
 type Scanned struct {
 	Peeked
@@ -127,6 +130,8 @@ func (q *ScanQuery) Selects(m *Peeked, deferred bool) bool {
 func (q *ScanQuery) coversTime(sentMs int64) bool {
 	return sentMs >= q.FromMs && (q.UntilMs == 0 || sentMs < q.UntilMs)
 }
+
+func (c MessageClass) isOnlyDeferred() bool { return c == Deferred || c == Recurring }
 
 func (c MessageClass) includes(deferred, recurring, received bool) bool {
 	switch c {

@@ -175,7 +175,9 @@ func (b *pageBuilder) scanPartition() (done bool, err error) {
 		b.after = b.rankOf(seq)
 	}
 	b.end = noEnd
-	b.scanResident(0)
+	if !b.query.Class.isOnlyDeferred() {
+		b.scanResident(0)
+	}
 	b.scanResident(deferredSeqBit)
 	b.trim()
 	if err := b.scanSegments(); err != nil {
@@ -239,7 +241,7 @@ func (b *pageBuilder) scanSegments() error {
 	}
 	var pending []pendingSegment
 	for _, l := range [...]*segmentList{b.p.spilledMain, b.p.spilledDelayed, b.p.spilledTenants} {
-		if l == nil {
+		if l == nil || (b.query.Class.isOnlyDeferred() && l != b.p.spilledDelayed) {
 			continue
 		}
 		for seg := range l.ascend {

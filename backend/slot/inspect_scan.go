@@ -10,7 +10,7 @@ import (
 )
 
 // This file does the I/O of a scan, which lists the messages of a partition wherever they are
-// (backend/queue/inspect_scan.go). It holds the slot's lock only to copy the partition, so consumers do not wait for it.
+// (backend/queue/inspect_scan.go). It holds the slot's lock only to copy the partition, so no consumer waits for it.
 
 // errSegmentMoved means that a segment was reloaded or deleted after a scan had copied its partition.
 var errSegmentMoved = errors.New("stored messages were reloaded or deleted while they were read")

@@ -61,8 +61,8 @@ func (s *Slot) locate(ctx context.Context, id queue.PartitionID, take *queue.Tak
 // DeleteSpilled completes a delete with receipt handles from a scan. The state machine looks only at the messages in
 // memory, and responds with HandleExpired if the message may be on disk. c is the delete, and first its result.
 //
-// In the background, DeleteSpilled takes these messages, and calls done with the corrected result. It returns false, and
-// does not call done, if there is nothing to correct or if the slot is closed.
+// In the background, DeleteSpilled takes these messages, and calls done with the corrected result. It returns false,
+// and does not call done, if there is nothing to correct or if the slot is closed.
 func (s *Slot) DeleteSpilled(ctx context.Context, c *queue.Command, first *queue.Result,
 	done func(*queue.Result, error)) bool {
 	take := &queue.Take{Action: queue.TakeDelete, States: queue.States(queue.StateVisible, queue.StateDelayed)}

@@ -10,13 +10,19 @@ import (
 )
 
 // A scan or a take reaches a frontend in one of two ways. Anyone with an access key can call the actions
-// protocol.ScanAction and protocol.TakeAction of the SQS API. An operator needs no access key, and calls the RPC methods
-// of this file. Both ways carry the same JSON documents.
+// protocol.ScanAction and protocol.TakeAction of the SQS API. An operator needs no access key, and calls the RPC
+// methods of this file. Both ways carry the same JSON documents.
 
 // The RPC methods of a frontend for operators. An operator's take cannot Move.
+const (
+	MethodScan rpc.Method = 117
+	MethodTake rpc.Method = 118
+)
+
+// The same methods with their request and response types.
 var (
-	ScanRPC = OperatorMethod[Scan, Page]{Number: 117}
-	TakeRPC = OperatorMethod[Take, Taken]{Number: 118}
+	ScanRPC = OperatorMethod[Scan, Page]{Number: MethodScan}
+	TakeRPC = OperatorMethod[Take, Taken]{Number: MethodTake}
 )
 
 // OperatorMethod is an RPC method with the types of its request (Q) and its response (A).

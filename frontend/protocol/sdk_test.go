@@ -54,7 +54,7 @@ func leaves(name string, value any, visit func(name string, value any)) {
 func TestSDKRequests(t *testing.T) {
 	files, err := filepath.Glob("testdata/sdk/*.request.snap")
 	require.NoError(t, err)
-	require.Len(t, files, len(actions))
+	require.Len(t, files, len(actions)-ownActions)
 	for _, file := range files {
 		s := readSnapshot(t, file)
 		t.Run(s.action, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestSDKResponses(t *testing.T) {
 	require.NoError(t, err)
 	// The SDK has no snapshots of three answers, because it checks their digests: SendMessage, SendMessageBatch,
 	// ReceiveMessage.
-	require.Len(t, files, len(actions)-3)
+	require.Len(t, files, len(actions)-ownActions-3)
 	for _, file := range files {
 		s := readSnapshot(t, file)
 		t.Run(s.action, func(t *testing.T) {
@@ -148,3 +148,6 @@ func TestSDKErrors(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 }
+
+// ownActions counts ScanAction and TakeAction, which no SDK has.
+const ownActions = 2

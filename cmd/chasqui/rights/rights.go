@@ -117,8 +117,8 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	encryption.MethodNeeded: {"keyring_needed", frontendHost},
 	peek.Method:             {"frontend_peek", frontendHost},
 	peek.MethodRemove:       {"frontend_remove", frontendHost},
-	peek.ScanRPC.Number:     {"frontend_scan", frontendHost},
-	peek.TakeRPC.Number:     {"frontend_take", frontendHost},
+	peek.MethodScan:         {"frontend_scan", frontendHost},
+	peek.MethodTake:         {"frontend_take", frontendHost},
 }
 
 // Describe returns the name of a method, and the role of the hosts that a process with ownRole calls with it.
@@ -240,8 +240,8 @@ var callers = map[rpc.Method][]string{
 	hostsetup.Method:        {operator},
 	peek.Method:             {operator},
 	peek.MethodRemove:       {operator},
-	peek.ScanRPC.Number:     {operator},
-	peek.TakeRPC.Number:     {operator},
+	peek.MethodScan:         {operator},
+	peek.MethodTake:         {operator},
 	encryption.Method:       {operator},
 	encryption.MethodHolds:  {operator},
 	encryption.MethodRewrap: {operator},

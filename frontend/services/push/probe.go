@@ -196,7 +196,7 @@ func (q *queue) isCutOff(ctx context.Context, messages []protocol.ReceivedMessag
 // probationReceives is how many receives with messages a frontend rehearses after it has taken a duty back.
 const probationReceives = 20
 
-// rehearse peeks at the messages, and returns an error if they do not arrive. A frontend that still loses large packets
+// rehearse reads some messages, and returns an error if they do not arrive. A frontend that still loses large packets
 // then declines the duty again without hiding a message. The receive reports other errors if they concern it.
 func (q *queue) rehearse(ctx context.Context, record *catalog.Queue) error {
 	if s := q.duty.state(); q.probation == 0 || s.next == "" || s.nextFitness != fit {
@@ -204,7 +204,7 @@ func (q *queue) rehearse(ctx context.Context, record *catalog.Queue) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.OutageLogDelay)
 	defer cancel()
-	if _, err := q.frontend.Partitions.Peek(ctx, record, nil, batchMax); ctx.Err() != nil {
+	if _, err := q.frontend.Partitions.Oldest(ctx, record, batchMax); ctx.Err() != nil {
 		return err
 	}
 	return nil

@@ -130,7 +130,7 @@ func (s *fetchLoop) sendMarkers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	s.mu.Lock()
-	after, full := max(s.markers.after, queue.BeforeDeferred), len(s.markers.groups) >= groupsMax
+	after, full := s.markers.after, len(s.markers.groups) >= groupsMax
 	now := s.Host.Clock.Now()
 	rests, there := now.Before(s.markers.next) || now.Before(s.retryAt), s.remote
 	s.mu.Unlock()

@@ -103,7 +103,8 @@ func storable(m *Message, one *queue.Fetched) bool {
 func (s *Service) waiting(
 	ctx context.Context, record *catalog.Queue, after uint64,
 ) (waiting []queue.ReleasedGroup, err error) {
-	found, err := s.frontend.Partitions.Peek(ctx, record, map[int]uint64{0: after}, queue.PeekMax)
+	query := queue.ScanQuery{Limit: queue.ScanMax, Follow: true, NoBodies: true, Class: queue.Deferred}
+	found, err := s.frontend.Partitions.First(ctx, record, partitions.CursorAfter(record, 0, after), query)
 	for i := range found {
 		waiting = append(waiting, queue.ReleasedGroup{Group: found[i].Group, Through: found[i].Seq})
 	}
