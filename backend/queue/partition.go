@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"fmt"
+	"maps"
 
 	"chasqui/backend/queue/sorted"
 )
@@ -79,7 +80,7 @@ type partition struct {
 	bytes int64
 	// digest is the sum of the digests of all resident messages; see State.Digest.
 	digest uint64
-	// groups holds the message groups of a FIFO queue that have resident messages.
+	// groups holds the message groups of a FIFO queue that have resident messages. It may be nil.
 	groups map[string]*messageGroup
 	// tenants holds the message groups of a standard queue that have visible messages (fair.go). It may be nil.
 	tenants map[string]*tenant
@@ -183,10 +184,35 @@ func newPartition(id PartitionID, settings Settings, nowMs int64, memory *buffer
 		ready:            sorted.New(compareTimeKeys),
 		hidden:           sorted.New(compareTimeKeys),
 		deadLettersByAge: sorted.New(compareAgeKeys),
-		groups:           map[string]*messageGroup{},
 		extents:          sorted.New(compareExtents),
 		memory:           memory,
 	}
+}
+
+// smallMapEntries is how many entries fit into the smallest Go map.
+const smallMapEntries = 8
+
+// shrink frees the spare capacity of the partition's sets and maps, if they are nearly empty. A partition that once had
+// a hundred messages in memory would otherwise keep several KiB for the last of them.
+func (p *partition) shrink() {
+	p.messages.Shrink()
+	p.ready.Shrink()
+	p.hidden.Shrink()
+	p.extents.Shrink()
+	p.dedup.entries.Shrink()
+	p.groups = shrunk(p.groups)
+	p.tenants = shrunk(p.tenants)
+}
+
+// shrunk returns a copy of a small map, or nil if it is empty, because a Go map never shrinks.
+func shrunk[V any](m map[string]V) map[string]V {
+	switch {
+	case len(m) == 0:
+		return nil
+	case len(m) > smallMapEntries:
+		return m
+	}
+	return maps.Collect(maps.All(m))
 }
 
 // inFlight returns the number of messages in flight.

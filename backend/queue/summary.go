@@ -163,6 +163,7 @@ func (s *State) summarize(id PartitionID) {
 	}
 	next := emptySummary()
 	if p != nil {
+		p.shrink() // this may be its last change for a long time
 		next = s.summaryOf(p)
 	}
 	if current == nil {

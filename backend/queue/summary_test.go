@@ -2,6 +2,7 @@ package queue
 
 import (
 	"math"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -105,4 +106,34 @@ func TestWritingASegmentChangesTheSummary(t *testing.T) {
 	checkIndexes(t, s)
 	require.Equal(t, memory-int64(written.Size), s.Totals().Memory)
 	require.NotEqual(t, digest, s.SegmentsDigest())
+}
+
+// Each partition has had 100 messages in memory, and has one left in flight.
+func TestAnIdlePartitionTakesLittleMemory(t *testing.T) {
+	const queues = 1000
+	heapBytes := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before := heapBytes()
+	s := stateWithQueues(t, queues)
+	s.SegmentsOnDisk = true
+	for _, id := range s.Partitions() {
+		for range 32 {
+			sendThree(t, s, id, queues)
+		}
+		receive := &Receive{Max: 1, VisibilityMs: 10_000}
+		s.ApplyCommand(queues, &Command{Partition: id, Kind: KindReceive, SettingsVersion: 1, Receive: receive})
+		for _, c := range s.PlanSpillsOf(id, Keep{Bodies: 512, SegmentMessages: 512, FreedBytesMin: 1}) {
+			s.ApplyCommand(queues, &c)
+		}
+		for _, written := range s.TakeClosedSegments() {
+			s.ReleaseRecords(&written)
+		}
+	}
+	require.Equal(t, 1, s.Totals().Longest)
+	require.Less(t, (heapBytes()-before)/queues, int64(5000))
+	runtime.KeepAlive(s)
 }

@@ -99,6 +99,22 @@ func (s *Set[T]) Clone() *Set[T] {
 	return clone
 }
 
+// Shrink frees the spare capacity of a set with few values. Removals keep it, because more values usually follow.
+func (s *Set[T]) Shrink() {
+	if s.len == 0 || s.len*shrinkBelow > s.pageValues {
+		return
+	}
+	values := make([]T, 0, s.len)
+	s.Ascend(func(x T) bool {
+		values = append(values, x)
+		return true
+	})
+	s.last = &page[T]{owner: s.ownerToken(), values: values}
+	s.index = nil
+	s.recent = nil
+	s.search = nil
+}
+
 // Len returns the number of values.
 func (s *Set[T]) Len() int { return s.len }
 

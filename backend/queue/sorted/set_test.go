@@ -252,6 +252,23 @@ func FuzzSet(f *testing.F) {
 	})
 }
 
+func TestShrinkKeepsTheValuesAndTheClones(t *testing.T) {
+	s := New(compareValues)
+	for key := range 1000 {
+		s.ReplaceOrInsert(value{key: key})
+	}
+	for key := 1; key < 999; key++ {
+		s.Delete(value{key: key})
+	}
+	clone := s.Clone()
+	s.Shrink()
+	require.Nil(t, s.index)
+	require.Equal(t, 2, cap(s.last.values))
+	s.ReplaceOrInsert(value{key: 5})
+	require.Equal(t, []value{{key: 0}, {key: 5}, {key: 999}}, collect(s.Ascend))
+	require.Equal(t, []value{{key: 0}, {key: 999}}, collect(clone.Ascend))
+}
+
 func TestAnEmptySetIsOneAllocation(t *testing.T) {
 	var s *Set[value]
 	require.EqualValues(t, 1, testing.AllocsPerRun(10, func() { s = New(compareValues) }))
