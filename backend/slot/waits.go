@@ -254,6 +254,7 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 		if settings, _ := s.state.Settings(id); !settings.FIFO {
 			unclaimed = s.state.ReceivableInMemory(id, now)
 		}
+		s.noteConsumer(id) // so that the partition is not spilled as idle before the receives are applied
 		for unclaimed > 0 && p.waiters.Len() > 0 {
 			w := s.waits.removeFirst(p)
 			woken = append(woken, w)
