@@ -19,6 +19,8 @@ const (
 	// MethodLoad returns a Load. Its request is the number of the slot, in two bytes.
 	MethodLoad    rpc.Method = 73
 	MethodRefresh rpc.Method = 74
+	// MethodPrepareSplit exists from feature.SplitsOnDisk on.
+	MethodPrepareSplit rpc.Method = 95
 )
 
 var (
@@ -28,6 +30,9 @@ var (
 	// RefreshRPC gives a partition the latest settings of its queue. It migrates nothing, and reuses the type Migration
 	// only to name the partition and its slot (From).
 	RefreshRPC = Method[Migration, RefreshResponse]{Number: MethodRefresh}
+	// PrepareSplitRPC is RefreshRPC, and also starts to prepare the partition's next split. The leader responds after a
+	// second, or earlier if the preparation has ended.
+	PrepareSplitRPC = Method[Migration, SplitProgress]{Number: MethodPrepareSplit}
 )
 
 // Migration asks the leader of a slot to transfer a partition to another slot.
@@ -163,7 +168,7 @@ func GetLoad(ctx context.Context, client *rpc.Client, address string, slot uint1
 	return *load, err
 }
 
-// RefreshResponse says whether the partition is ready for another split.
+// RefreshResponse says whether the partition is ready for another split, below feature.SplitsOnDisk.
 type RefreshResponse struct{ Splittable bool }
 
 // Fields writes or reads the response.
@@ -175,4 +180,30 @@ func (r *RefreshResponse) Fields(f *msgpack.Fields) { f.Bool(&r.Splittable) }
 func Refresh(ctx context.Context, client *rpc.Client, address string, m Migration) (splittable bool, err error) {
 	response, err := callMethodAt(ctx, client, address, RefreshRPC, &m)
 	return response.Splittable, err
+}
+
+// SplitProgress says whether a partition is ready for a split. It is zero if so.
+type SplitProgress struct {
+	// SegmentsLeft is how many of the partition's Segments (batches of messages on disk) the leader has yet to read.
+	SegmentsLeft, Segments int
+	// Blocker says why the partition cannot be split now, or is "".
+	Blocker string
+}
+
+// blockerBytesMax bounds SplitProgress.Blocker.
+const blockerBytesMax = 1024
+
+// Fields writes or reads the progress.
+func (p *SplitProgress) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	f.Int(&p.SegmentsLeft)
+	f.Int(&p.Segments)
+	f.Cut(&p.Blocker, blockerBytesMax)
+}
+
+// PrepareSplit makes the host at address, which should be the slot's leader, start or continue to prepare a split of
+// the partition m.Partition. The call can be retried after an error.
+func PrepareSplit(ctx context.Context, client *rpc.Client, address string, m Migration) (SplitProgress, error) {
+	progress, err := callMethodAt(ctx, client, address, PrepareSplitRPC, &m)
+	return *progress, err
 }

@@ -344,8 +344,10 @@ func (s *naiveSlot) expireDeletion(c *appliedCommand) {
 func (s *naiveSlot) executeOn(p *naivePartition, c *appliedCommand) error {
 	switch {
 	// The leader's own maintenance commands do not depend on the version of the settings.
-	case c.kind == "expire":
+	case c.kind == "expire" || c.kind == "divide":
 		return want(c.code, "ok")
+	case c.kind == "split":
+		return s.splitOnDisk(p, c)
 	case c.kind == "fold" || c.kind == "unfold" || c.kind == "evict" || c.kind == "inline":
 		return p.spill(p.timeMs, c) // these move messages, or only their bodies, between memory and disk
 	case c.kind == "give-up" && c.givenUp > 0:

@@ -14,9 +14,9 @@ import (
 // deduplication ID. To add a partition, it splits an existing one, the parent. The new partition, the child, takes over
 // half of the parent's keys. A partition's name is "queue/number".
 //
-// No command says "split". Instead, the queue's settings list all its splits, and each partition gets new settings in a
-// command of its own. The parent splits when it gets settings that list a new split of it (naiveSlot.split). The child
-// may get those settings first, when it does not exist yet. The model then gives them to the parent (applyToParent).
+// The queue's settings list all its splits, and each partition gets new settings in a command of its own. The parent
+// splits when it gets settings that list a new split of it (naiveSlot.split), unless it has to wait. The child may get
+// those settings first, when it does not exist yet. The model then gives them to the parent (applyToParent).
 //
 // The word move is reserved for messages that go to another queue (audit_naivemoves.go). A transfer is the command that
 // stores them there, and a move task redrives the messages of a dead-letter queue.
@@ -144,24 +144,38 @@ func (p *naivePartition) keyOf(group, dedup string) string {
 // split performs the pending splits of the partition p, which is called name. A split waits while messages are spilled
 // to disk or are moving to another queue, and in a FIFO queue also while their bodies are on disk (evicted).
 func (s *naiveSlot) split(name string, p *naivePartition) {
-	mustWait := p.backlogSpilled() || slices.ContainsFunc(p.messages, func(m *naiveMsg) bool {
-		return m.isMoving() || (p.fifo && m.evicted)
-	})
+	mustWait := func(m *naiveMsg) bool { return m.isMoving() || (p.fifo && m.evicted) }
 	for p.splitPending() {
-		if p.parents[p.splitsDone] != numberOf(name) {
+		switch {
+		case p.parents[p.splitsDone] != numberOf(name):
 			p.splitsDone++ // this split divides another partition
-			continue
-		}
-		if mustWait {
+		case p.backlogSpilled() || slices.ContainsFunc(p.messages, mustWait):
 			return
+		default:
+			s.splitOnce(name, p)
 		}
-		number := p.childNumber(p.splitsDone)
-		p.splitsDone++
-		childName := siblingOf(name, number)
-		s.partitions[childName] = p.splitOff(number)
-		s.shared.servingSlot[childName] = s
-		s.shared.splitFrom[childName] = name
 	}
+}
+
+// splitOnDisk executes the command "split", with which the leader ends a split's wait for messages on disk. The command
+// may be rejected, because the model does not know whether the leader has read all these messages.
+func (s *naiveSlot) splitOnDisk(p *naivePartition, c *appliedCommand) error {
+	if c.code != "ok" || !p.splitPending() || slices.ContainsFunc(p.messages, (*naiveMsg).isMoving) {
+		return want(c.code, "elsewhere")
+	}
+	s.splitOnce(c.partition, p)
+	s.split(c.partition, p)
+	return nil
+}
+
+// splitOnce performs the next pending split, whose parent is p.
+func (s *naiveSlot) splitOnce(name string, p *naivePartition) {
+	number := p.childNumber(p.splitsDone)
+	p.splitsDone++
+	childName := siblingOf(name, number)
+	s.partitions[childName] = p.splitOff(number)
+	s.shared.servingSlot[childName] = s
+	s.shared.splitFrom[childName] = name
 }
 
 // splitOff returns the new partition with the given number, and hands it its share of p's state. p.splitsDone must

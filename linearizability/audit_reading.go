@@ -99,7 +99,7 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 		// segments of their own.
 		c.separateSegments = len(entries) > 0
 		return
-	case "purge", "expire", "evict", "inline", "unfold", "load", "give-up", "bill", "skip":
+	case "purge", "expire", "evict", "inline", "unfold", "load", "give-up", "bill", "skip", "divide", "split":
 		return
 	}
 

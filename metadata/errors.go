@@ -27,6 +27,8 @@ var (
 	ErrMissingTarget = errors.New("the dead-letter queue does not exist")
 	// ErrConflict means that a conditional change failed, because the record no longer has the expected version.
 	ErrConflict = errors.New("it was changed concurrently")
+	// ErrPreparing means that a queue cannot grow yet, because its partition is still preparing the split.
+	ErrPreparing = errors.New("the split is being prepared")
 	// ErrTooManyTags means that the queue would have more than catalog.TagsMax tags.
 	ErrTooManyTags = errors.New("too many tags")
 	// ErrProtected means that the queue is protected against deletion, and the deletion was not forced.
@@ -149,6 +151,8 @@ func resultError(r *catalog.Result) error {
 		return ErrTooManyTags
 	case catalog.Conflict:
 		return &detailedError{ErrConflict, detail}
+	case catalog.Preparing:
+		return &detailedError{ErrPreparing, detail}
 	case catalog.NotReady:
 		return fmt.Errorf("%w: %s", ErrUnavailable, detail)
 	case catalog.IdentityExists:

@@ -50,7 +50,8 @@ func (c *Client) Migrate(ctx context.Context, account, name string, partition, t
 }
 
 // Grow adds a partition to a queue. On a FIFO or exactly-once queue, the new partition is split from parentPartition,
-// and starts in its parent's slot. On any other queue it starts empty, in toSlot. Errors: as for Migrate.
+// and starts in its parent's slot. On any other queue it starts empty, in toSlot. Errors: as for Migrate, and
+// ErrPreparing, which takes a second. The caller should then call Grow again.
 func (c *Client) Grow(ctx context.Context, account, name string, parentPartition, toSlot uint16) error {
 	return c.propose(ctx, &catalog.Command{Kind: catalog.KindGrowQueue, Migration: catalog.Migration{Account: account,
 		Name: name, Partition: parentPartition, To: toSlot}})

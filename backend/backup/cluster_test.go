@@ -214,6 +214,12 @@ func (c *cluster) startMetadata() {
 		return backend.Refresh(ctx, client, address, backend.Migration{Account: q.Account, Name: q.Name,
 			Partition: queue.PartitionID{Queue: q.ID, Partition: partition}, From: q.Slots[partition]})
 	}
+	config.PrepareSplit = func(ctx context.Context, address string, q *catalog.Queue,
+		partition uint16) (metadataserver.SplitProgress, error) {
+		progress, err := backend.PrepareSplit(ctx, client, address, backend.Migration{Account: q.Account, Name: q.Name,
+			Partition: queue.PartitionID{Queue: q.ID, Partition: partition}, From: q.Slots[partition]})
+		return metadataserver.SplitProgress(progress), err
+	}
 	service, err := metadataserver.New(host, server, client, c.groups(host, server, client), config)
 	require.NoError(c.t, err)
 	c.atStop(service.Close)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -31,7 +32,38 @@ func (c *cluster) migrate(name string, slot uint16) {
 // grow gives a queue another partition, and splits it from a given one if the queue needs that.
 func (c *cluster) grow(name string, partition uint16) {
 	c.t.Helper()
-	require.NoError(c.t, c.catalog.Grow(c.soon(), account, name, partition, 0))
+	err := metadata.ErrPreparing
+	for errors.Is(err, metadata.ErrPreparing) {
+		err = c.catalog.Grow(c.soon(), account, name, partition, 0)
+	}
+	require.NoError(c.t, err)
+}
+
+// The halves of a split share their segments. They are split again, migrate to another host, and are backed up.
+func TestAQueueGrowsWithABacklogOnDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "orders.fifo"
+		lost := newCluster(t, 2, 2).withRoot()
+		lost.create(name, "ChasquiPartitions", "1", "DeduplicationScope", "messageGroup")
+		var bodies []string
+		for i := range 24 * openMax {
+			bodies = append(bodies, fmt.Sprintf("g%d:%04d", i%16, i))
+		}
+		for i, parent := range []uint16{0, 1, 0} {
+			lost.send(name, bodies[i*8*openMax:][:8*openMax]...)
+			time.Sleep(time.Second) // until most of them are on disk
+			lost.grow(name, parent)
+			time.Sleep(time.Second)
+			lost.migrate(name, 1-lost.record(name).Slots[0])
+		}
+		time.Sleep(time.Minute) // for sweeps, which must keep the segments of the partitions that have stayed
+		store := lost.take(lost.installation())
+		requireInOrder(t, bodies, lost.collect(name, len(bodies)))
+
+		_, c := lost.lose()
+		require.Empty(t, c.restore(store, takeOver))
+		requireInOrder(t, bodies, c.collect(name, len(bodies)))
+	})
 }
 
 // Programs create their queues at each start, with the number of partitions that these had at first.

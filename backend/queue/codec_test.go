@@ -181,10 +181,20 @@ func everyGap() []Command {
 	return []Command{{Kind: KindOpenGap, Gap: &Gap{LengthMs: 300}}, {Kind: KindShortenGap, Gap: &Gap{}}}
 }
 
+// everySplit has what level 13 added for splits.
+func everySplit() []Command {
+	id := PartitionID{Queue: 7}
+	divide := &Divide{segment: 300, splits: 2, removedHash: 1 << 63, division: division{
+		leaving: removedRecords{5}, bytes: 400, pins: []pin{{segment: 3, messages: 2, bytes: 430}},
+		stayingMs: timeRange{1000, 2000}, leavingMs: timeRange{1001, 1999},
+	}}
+	return []Command{{Partition: id, Kind: KindDivide, Divide: divide}, {Partition: id, Kind: KindSplit}}
+}
+
 // allCommands has what all levels have.
 func allCommands() []Command {
 	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everySpill(), everyLogged(), everyMigrated(),
-		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted(), everyGap())
+		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted(), everyGap(), everySplit())
 }
 
 func everyResult() []Result {

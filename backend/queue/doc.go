@@ -161,6 +161,9 @@
 //	migrate_import.go     copying its data
 //	migrate_snapshot.go   unfinished migrations in a snapshot
 //	split.go              splitting a partition when its queue gains one
+//	split_divide.go       finding out which of its messages on disk will leave
+//	split_segments.go     handing these over
+//	split_level12.go      the same in the last release
 //	split_layout.go       which partition has a key
 //
 // Backups and disasters:

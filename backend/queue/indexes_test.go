@@ -228,11 +228,18 @@ func (p *partition) checkMoves(messages []message) error {
 // checkKeys compares the tables of deduplication IDs and of attempts with their indexes.
 func (p *partition) checkKeys() error {
 	bytes := int64(0)
-	for key := range p.dedup.seqs {
-		bytes += key.size()
+	inherited := 0
+	for entry := range p.dedup.entries.Ascend {
+		bytes += entry.key.size()
+		if found, _ := p.dedup.find(entry.key); found != entry {
+			return fmt.Errorf("the deduplication ID of message %d is not found", entry.seq)
+		}
+		if entry.seq <= p.dedup.inheritedThrough {
+			inherited++
+		}
 	}
 	return cmp.Or(
-		selfcheck.Same("deduplication IDs in the index", len(p.dedup.seqs), p.dedup.entries.Len()),
+		selfcheck.Same("deduplication IDs in the index", len(p.dedup.seqs)+inherited, p.dedup.entries.Len()),
 		selfcheck.Same("bytes of deduplication IDs", p.dedup.bytes, bytes),
 		selfcheck.Same("attempts in the index", len(p.attempts.times), p.attempts.entries.Len()),
 	)

@@ -50,7 +50,8 @@ import (
 //	  list      messages per segment, horizon ms; ends the segments of the main backlog
 //	  delayed   no values; the segments after it have delayed messages
 //	  details   [is a body segment, tenant, visible at ms and seq of the first message,
-//	            [[body segment, messages, bytes], ...]]; precedes each segment that has details; from level 10 on
+//	            [[body segment, messages, bytes], ...] | division (from level 13 on)]; precedes each segment that has
+//	            details; from level 10 on
 //	  contents  first seq, last seq, bitmap of the removed records; precedes a segment; from level 13 on
 //	  horizon   whether it is for tenants (else for delayed messages), horizon ms
 //	  past      whether it is for tenants (else for the main backlog),

@@ -126,10 +126,10 @@ func (x *evictionIndex) countBody(m *message, delta int) {
 // residentBytes returns the size of the bodies that resident messages have in memory.
 func (p *partition) residentBytes() int64 { return p.bytes - p.evictedBytes }
 
-// mayEvict reports whether the leader may evict bodies of the partition. A pending split needs them in memory; see
-// splitWaitsForBodies.
+// mayEvict reports whether the leader may evict bodies of the partition. See split_level12.go for the
+// exception of splits.
 func (p *partition) mayEvict() bool {
-	return p.settings.Delivery != AtMostOnce && !p.splitPending()
+	return p.settings.Delivery != AtMostOnce && !p.splitNeedsMemory()
 }
 
 // bodySegment returns the body segment with the given number, or false if there is none.
@@ -338,8 +338,7 @@ func (p *partition) inline(c *Inline) *Result {
 	return result
 }
 
-// splitWaitsForBodies reports whether evicted bodies must return to memory before the partition can be split. A split
-// moves FIFO messages to a new partition, which cannot refer to the segments of this one.
+// splitWaitsForBodies reports whether a split would hand over resident messages whose bodies are on disk.
 func (p *partition) splitWaitsForBodies() bool { return p.settings.FIFO && p.evictedCount > 0 }
 
 // Repack describes a partition whose evicted bodies should come back into memory. It is a copy that later commands do
@@ -356,7 +355,7 @@ type Repack struct {
 // bodies of resident messages can be repacked.
 func (s *State) Repacks(allowedWaste int64) (found []Repack) {
 	for p := range s.listed(byWaste, -allowedWaste-1) {
-		split := p.splitPending() && p.splitWaitsForBodies()
+		split := p.splitNeedsMemory() && p.splitWaitsForBodies()
 		found = append(found, Repack{Partition: p.id, Split: split, tiers: p.tiers.clone()})
 	}
 	slices.SortFunc(found, func(a, b Repack) int { return a.Partition.Compare(b.Partition) })
@@ -369,7 +368,7 @@ func (p *partition) excessWaste() int64 {
 	switch {
 	case p.evictedCount == 0 || p.bodySegments == nil:
 		return 0
-	case p.splitPending() && p.splitWaitsForBodies():
+	case p.splitNeedsMemory() && p.splitWaitsForBodies():
 		return math.MaxInt64
 	}
 	return p.bodySegments.recordBytes - sparseDivisor*p.bodySegments.bytes

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 // readEvicted gives a message its body. disk has the segments that the state does not hold.
@@ -122,9 +124,10 @@ func TestGivingUpBodiesRemovesTheirMessagesInEveryState(t *testing.T) {
 	require.Equal(t, "whole", string(got[0].Body))
 }
 
-func TestASplitWaitsForEvictedBodies(t *testing.T) {
+func TestASplitOfTheLastReleaseWaitsForEvictedBodies(t *testing.T) {
 	l, segment := evictedTest(t, true)
 	id := segment.ID.Partition
+	l.machine.SetLevel(feature.SplitsOnDisk - 1)
 	require.True(t, l.machine.Splittable(id, 10, 10_000))
 	require.False(t, l.machine.Splittable(id, 9, 10_000))
 	require.False(t, l.machine.Splittable(id, 10, 9_999))

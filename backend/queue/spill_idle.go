@@ -21,7 +21,7 @@ const (
 // waitingMemory estimates how much memory spills and evictions could free in the partition. It leaves out the headers
 // of messages in flight, which must stay.
 func (p *partition) waitingMemory() int64 {
-	if p.splitPending() { // a split needs all messages in memory
+	if p.splitNeedsMemory() {
 		return 0
 	}
 	headers := p.unreadCount + p.delayedCount

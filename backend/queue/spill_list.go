@@ -38,6 +38,10 @@ type segmentList struct {
 	// hasShortDelays is for the list of delayed messages. It is true if the list may have messages with ordinary delays,
 	// which can expire, and not only messages with long delays.
 	hasShortDelays bool
+	// divided counts the segments that have a division (split_divide.go). lastDivided is the position of the one that the
+	// leader has divided last. It is only a hint, and differs between replicas.
+	divided     int
+	lastDivided int64
 }
 
 // noHorizon is the horizonMs of a list in which no message counts as expired.
@@ -72,6 +76,11 @@ func (l *segmentList) updateTotals(seg *segment, sign int) {
 	if d := seg.details; d != nil && !d.isBodySegment {
 		pinBytes := int64(len(d.pins)) * pinCost.memory // a pin counts seg's references to one body segment
 		l.detailBytes += int64(sign) * (detailsCost.memory + int64(len(d.tenant)) + pinBytes)
+	}
+	if d := seg.division(); d != nil {
+		l.divided += sign
+		l.detailBytes += int64(sign) * (divisionBytes + int64(len(d.pins))*pinCost.memory)
+		l.digest += uint64(sign) * mix(seg.number, d.leaving.hash())
 	}
 	if seg.removed != nil {
 		l.detailBytes += int64(sign * len(seg.removed))

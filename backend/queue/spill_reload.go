@@ -11,10 +11,11 @@ import "slices"
 // those that are visible and have no message group. Delayed messages have their own query, DueSegments, and so do
 // tenants (spill_tenants.go).
 
-// SplitPending reports whether partition id is waiting to be split (split.go). All its segments must then be reloaded.
+// SplitPending reports whether partition id is waiting for a split that needs all its segments to be reloaded
+// (split_level12.go).
 func (s *State) SplitPending(id PartitionID) bool {
 	p := s.partition(id)
-	return p != nil && p.splitPending()
+	return p != nil && p.splitNeedsMemory()
 }
 
 // waitingMessages estimates how many resident messages consumers can get before they need the spilled main backlog, as
@@ -53,7 +54,7 @@ const (
 // lacksUsableMessages.
 func (s *State) NeedsReload(id PartitionID, segmentsAhead int, maySearch bool) bool {
 	p := s.partition(id)
-	if p != nil && p.spilledMain != nil && p.splitPending() {
+	if p != nil && p.spilledMain != nil && p.splitNeedsMemory() {
 		return true // a split needs all messages in memory
 	}
 	if p == nil || p.softDeleted() || p.stuckMessages() >= stuckMessagesMax {
@@ -266,7 +267,7 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	}
 	// If the bodies may not stay on disk (mayEvict), early reloads would fill the memory with them. Only a split justifies
 	// that.
-	if !p.mayEvict() && !p.splitPending() {
+	if !p.mayEvict() && !p.splitNeedsMemory() {
 		return nil
 	}
 
@@ -275,7 +276,7 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	p.spilledMain.closed.Ascend(func(seg segment) bool {
 		messages += seg.messages
 		bytes += seg.size
-		enoughMessages := messages > max(messagesMax, headersAhead) && !p.splitPending()
+		enoughMessages := messages > max(messagesMax, headersAhead) && !p.splitNeedsMemory()
 		if enoughMessages || bytes > reloadBytesMax {
 			return false
 		}

@@ -37,6 +37,20 @@ func (r *removedRecords) toggled(index int) *removedRecords {
 	return &changed
 }
 
+// union returns a bitmap with the bits of both.
+func (r *removedRecords) union(other *removedRecords) *removedRecords {
+	both := *other
+	if r != nil {
+		for i := range both {
+			both[i] |= r[i]
+		}
+	}
+	if both == (removedRecords{}) {
+		return nil
+	}
+	return &both
+}
+
 func (r *removedRecords) count() (n int) {
 	if r == nil {
 		return 0
@@ -54,6 +68,9 @@ func (r *removedRecords) hash() uint64 {
 	}
 	return xxhash.Sum64(r[:])
 }
+
+// recordCount returns the number of records in a segment of messages, removed or not.
+func (seg *segment) recordCount() int { return seg.messages + seg.removed.count() }
 
 // seqRange has the lowest and the highest message.assignedSeq in a segment. It is zero if they are unknown.
 type seqRange struct {
@@ -140,8 +157,8 @@ func (p *partition) countRecord(l *segmentList, seg *segment, record spilledReco
 	seg.removed = seg.removed.toggled(record.index)
 	seg.messages += delta
 	seg.bytes += int64(delta) * record.bytes
-	if record.body != nil {
-		seg.details = seg.details.withPinChanged(record.body, delta)
+	if seg.details != nil {
+		seg.details = seg.details.withRecordCounted(record, delta)
 	}
 	if l == p.spilledTenants {
 		p.tenantBacklogs.byGroup[seg.details.tenant].messages += delta
@@ -149,22 +166,15 @@ func (p *partition) countRecord(l *segmentList, seg *segment, record spilledReco
 	l.insert(*seg)
 }
 
-// withPinChanged returns a copy of the details that has one reference to a body more (delta 1) or fewer (delta -1).
-func (d *segmentDetails) withPinChanged(body *BodyRef, delta int) *segmentDetails {
+// withRecordCounted returns a copy of the details that counts one record more (delta 1) or fewer (delta -1).
+func (d *segmentDetails) withRecordCounted(record spilledRecord, delta int) *segmentDetails {
 	changed := *d
-	changed.pins = nil
-	// A body segment may have several pins. They become one.
-	total := pin{segment: body.Segment.Number, messages: delta, bytes: int64(delta) * int64(body.Length)}
-	for _, other := range d.pins {
-		if other.segment == total.segment {
-			total.messages += other.messages
-			total.bytes += other.bytes
-		} else {
-			changed.pins = append(changed.pins, other)
-		}
+	if record.body != nil {
+		changed.pins = addPins(d.pins, delta, record.body.pin())
 	}
-	if total.messages > 0 {
-		changed.pins = append(changed.pins, total)
+	if d.division != nil && d.division.leaving.has(record.index) {
+		changed.division = new(*d.division)
+		changed.division.count(record, delta)
 	}
 	return &changed
 }

@@ -87,7 +87,8 @@ func compareSegments(a, b *segment) int { return cmp.Compare(a.position, b.posit
 // isActive reports whether the segment still grows. It then has no checksum, and is only in memory.
 func (seg *segment) isActive() bool { return seg.number == activeSegment }
 
-// segmentDetails are the fields that only some segments need. They do not change once the segment is closed.
+// segmentDetails are the fields that only some segments need. Once the segment is closed, they are replaced and never
+// changed in place.
 type segmentDetails struct {
 	// isBodySegment is true if the segment stores only the bodies of messages whose other fields are elsewhere
 	// (spill_evict.go). segment.messages and segment.bytes then count the bodies that are still in use.
@@ -99,6 +100,8 @@ type segmentDetails struct {
 	// pins count the references from this segment's messages to bodies in body segments. A message that was spilled after
 	// its body had been evicted has such a reference.
 	pins []pin
+	// division is set in the main backlog of a FIFO partition that is about to be split (split_divide.go).
+	division *division
 }
 
 // bodySegmentDetails is shared by all body segments.
@@ -106,12 +109,19 @@ var bodySegmentDetails = &segmentDetails{isBodySegment: true}
 
 // Fields implements msgpack.Record.
 func (d *segmentDetails) Fields(f *msgpack.Fields) {
-	f.Begin(5)
+	optional := f.Begin(5, d.division != nil)
 	f.Bool(&d.isBodySegment)
 	f.String(&d.tenant, NameBytesMax)
 	f.Int64(&d.first.visibleAtMs)
 	f.Uint64(&d.first.seq)
-	msgpack.List(f, &d.pins, SegmentMessagesMax, func(f *msgpack.Fields, p *pin) {
+	pinsField(f, &d.pins)
+	if optional > 0 {
+		msgpack.Pointer(f, &d.division)
+	}
+}
+
+func pinsField(f *msgpack.Fields, pins *[]pin) {
+	msgpack.List(f, pins, SegmentMessagesMax, func(f *msgpack.Fields, p *pin) {
 		f.Begin(3)
 		f.Uint64(&p.segment)
 		msgpack.Number(f, &p.messages, SegmentMessagesMax)

@@ -3,6 +3,8 @@ package queue
 import (
 	"maps"
 	"slices"
+
+	"chasqui/node/level/feature"
 )
 
 // A queue can get more partitions while it is in use. For a plain standard queue that is simple, because any partition
@@ -18,10 +20,10 @@ import (
 // a standard queue stay where they are. From that entry on, the parent rejects senders with older settings, and
 // messages that belong to the new partition. Later the new partition may migrate to another slot.
 //
-// A split waits until none of the parent's messages is on disk or moving to another queue. Until then the new partition
-// does not exist, receives return Misrouted, and no further messages go to disk or start to move. So a split is
-// requested only if that wait will be short (Splittable). The leader holds back sends while messages return from disk,
-// because producers could add messages faster than they return.
+// If the parent has messages on disk, the settings alone do not split it. The slot's leader must have divided its
+// segments (split_divide.go), normally before the catalog adds the partition, and then proposes KindSplit. A split also
+// waits until no message is moving to another queue. While a split is pending, the new partition does not exist,
+// receives return Misrouted, and no further moves start.
 
 // splitShift determines the size of the ranges of sequence numbers that splits assign: each has 1<<splitShift numbers.
 const splitShift = 40
@@ -59,14 +61,45 @@ func (p *partition) splitPending() bool {
 func (s *State) applySplits(p *partition) {
 	for p.splitPending() {
 		isParent := p.settings.SplitFrom[p.splitsProcessed] == p.id.Partition
-		if isParent && p.splitMustWait() {
+		switch {
+		case !isParent:
+			p.splitsProcessed++
+		case p.splitMustWait():
 			return
-		}
-		p.splitsProcessed++
-		if isParent {
-			s.splitOff(p, p.settings.layout(int(p.splitsProcessed)))
+		default:
+			s.splitOff(p)
 		}
 	}
+}
+
+// splitMustWait reports whether the partition has messages that are moving to another queue or are on disk, so that
+// new settings cannot split it at once.
+func (p *partition) splitMustWait() bool {
+	return p.moves.Len() > 0 || p.spilledMain != nil || p.splitWaitsForBodies()
+}
+
+// splitsOnDisk reports whether the slot's level has KindDivide and KindSplit. See split_level12.go for lower levels.
+func (p *partition) splitsOnDisk() bool { return p.level >= feature.SplitsOnDisk }
+
+func (p *partition) splitWaitsForLeader() bool { return p.splitPending() && p.splitsOnDisk() }
+
+// SplitWaitsForLeader reports whether partition id has a pending split, for which the leader must propose KindSplit.
+func (s *State) SplitWaitsForLeader(id PartitionID) bool {
+	p := s.partitions[id]
+	return p != nil && p.splitWaitsForLeader()
+}
+
+// executeSplit handles KindSplit, which executes one pending split although messages are on disk. The result is
+// Misrouted if no split is pending, or if it must still wait.
+func (s *State) executeSplit(p *partition, _ *Command) *Result {
+	// applySplits has just run, so a pending split is one of p itself. Moves cannot be handed over, because their numbers
+	// belong to one partition.
+	if !p.splitPending() || p.moves.Len() > 0 || p.undivided() > 0 {
+		return &Result{Code: Misrouted}
+	}
+	s.splitOff(p)
+	s.applySplits(p)
+	return &Result{}
 }
 
 // hasMisroutedMessage reports whether c has a message that belongs to another partition since a split. That happens if
@@ -141,16 +174,15 @@ func (p *partition) keyOf(group, dedupID string) string {
 	return dedupID
 }
 
-// splitOff executes one split of p. layout is the queue's layout after that split, so the new partition is its last
-// one.
-func (s *State) splitOff(p *partition, layout *Layout) {
+// splitOff executes the next pending split, whose parent is p.
+func (s *State) splitOff(p *partition) {
+	layout := p.nextLayout()
 	childID := PartitionID{Queue: p.id.Queue, Partition: layout.Partitions - 1}
 	child := s.createPartition(childID, p.settings, p.clockMs)
 	child.stableOrderFromMs = p.stableOrderFromMs
 	child.dropAtMs = p.dropAtMs
 	child.gap = p.gap
 	child.lastMigration = p.lastMigration
-	child.splitsProcessed = p.splitsProcessed
 	child.lastMoveByOrigin = maps.Clone(p.lastMoveByOrigin) // the retry of a transfer may now go to the child
 	child.tasks = p.shareTasks()
 	if p.settings.FIFO {
@@ -158,6 +190,8 @@ func (s *State) splitOff(p *partition, layout *Layout) {
 	}
 	p.splitDedup(child, layout)
 
+	p.splitsProcessed++
+	child.splitsProcessed = p.splitsProcessed
 	parentSeq, childSeq := seqsAfterSplit(uint64(p.splitsProcessed))
 	// If the slot has lost Raft entries, these may have used the first numbers of the ranges.
 	p.lastSeq = parentSeq + s.skippedNumbers
@@ -176,18 +210,9 @@ func (s *State) splitOff(p *partition, layout *Layout) {
 
 // splitDedup moves the deduplication IDs that belong to the new partition there.
 func (p *partition) splitDedup(child *partition, layout *Layout) {
-	kept := newDedupTable()
-	moved := newDedupTable()
-	p.dedup.entries.Ascend(func(entry dedupEntry) bool {
-		if layout.Of(p.keyOf(entry.key.group, entry.key.id)) == child.id.Partition {
-			moved.add(entry)
-		} else {
-			kept.add(entry)
-		}
-		return true
+	p.dedup, child.dedup = p.dedup.split(func(key dedupKey) bool {
+		return layout.Of(p.keyOf(key.group, key.id)) == child.id.Partition
 	})
-	p.dedup = kept
-	child.dedup = moved
 }
 
 // splitMessages moves the message groups that belong to the new partition there.
@@ -200,11 +225,21 @@ func (p *partition) splitMessages(child *partition, layout *Layout) {
 		return true
 	})
 	for _, m := range leaving {
-		p.remove(m)
+		p.removeResident(m)
 		copied := *m.content
 		copied.detach() // only the parent tracks the Raft entry's buffer that the body may point into
+		if ref := copied.evicted; ref != nil {
+			p.handOverBodies(child, ref.pin())
+			copied.evicted = new(*ref)
+			copied.evicted.Segment.Partition = child.id
+		}
 		m.content = &copied
 		child.add(&m)
+	}
+	p.splitSegments(child)
+	if len(child.segmentLists()) > 0 {
+		child.lastSegment = p.lastSegment // the inherited segments keep their numbers
+		child.storeInherited()
 	}
 	p.splitAttempts(child)
 	p.lastSeqAtSplit = p.lastSeq
@@ -266,42 +301,6 @@ func (p *partition) shareTasks() []TaskState {
 	return shared
 }
 
-// splitEntriesMax bounds the messages and deduplication IDs of a partition that is split, so that the split blocks its
-// slot for at most a second.
-const splitEntriesMax = 1_000_000
-
-// Splittable reports whether partition id can be split at once, or after a short wait for its messages on disk. These
-// must all return to memory before the split. So the wait counts as short only if the partition has at most messagesMax
-// messages and bytesMax bytes.
-func (s *State) Splittable(id PartitionID, messagesMax int, bytesMax int64) bool {
-	p := s.partitions[id]
-	if p == nil || p.splitPending() || p.moves.Len() > 0 {
-		return false
-	}
-	messages := p.messages.Len()
-	bytes := p.bytes
-	if p.spilledMain != nil {
-		messages += p.spilledMain.messages
-		bytes += p.spilledMain.bytes
-	}
-	if p.splitMustWait() && (messages > messagesMax || bytes > bytesMax) {
-		return false
-	}
-	return messages+p.dedup.entries.Len() <= splitEntriesMax
-}
-
-// SplitWaitsForDisk reports whether the split of partition id waits for messages or bodies to return from disk.
-func (s *State) SplitWaitsForDisk(id PartitionID) bool {
-	p := s.partitions[id]
-	return p != nil && p.splitWaitsForDisk()
-}
-
-func (p *partition) splitWaitsForDisk() bool {
-	return p.splitPending() && (p.spilledMain != nil || p.splitWaitsForBodies())
-}
-
-// splitMustWait reports whether the partition has messages that are moving to another queue or are on disk. A split
-// cannot take these along, because move numbers and segments belong to one partition.
-func (p *partition) splitMustWait() bool {
-	return p.moves.Len() > 0 || p.spilledMain != nil || p.splitWaitsForBodies()
-}
+// SplitDedupMax bounds the deduplication IDs of a partition that is split, so that the split blocks its slot for at
+// most a second. A partition has that many if it gets about 17,000 messages per second.
+const SplitDedupMax = 5_000_000

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 // growing is a queue that gets more partitions, and what its clients know.
@@ -39,17 +41,32 @@ func (g *growing) do(partition uint16, c Command) *Result {
 		case OK:
 			return result
 		case Misrouted:
-			g.reload()
+			g.finishSplits()
 			continue
 		}
 		require.Equal(g, NeedSettings, result.Code)
 		told := Command{Kind: KindConfigure, Partition: c.Partition, Settings: &g.settings}
 		if g.state.Apply(g.nowMs, [][]byte{told.Encode()})[0].(*Result).Code == Misrouted {
-			g.reload() // which the leader does meanwhile
+			g.finishSplits()
 		}
 	}
 	g.Fatalf("partition %d is not there", partition)
 	return nil
+}
+
+// finishSplits does what the leader does while a split is pending.
+func (g *growing) finishSplits() {
+	if g.state.Level() < feature.SplitsOnDisk {
+		g.reload()
+	}
+	for _, id := range g.state.Partitions() {
+		if g.state.SplitWaitsForLeader(id) {
+			for _, c := range divideCommands(g, g.state, id, nil) {
+				require.Equal(g, OK, g.state.Apply(g.nowMs, [][]byte{c.Encode()})[0].(*Result).Code)
+			}
+			g.state.ApplyCommand(g.nowMs, &Command{Partition: id, Kind: KindSplit})
+		}
+	}
 }
 
 func (g *growing) reload() {
@@ -95,6 +112,7 @@ func (g *growing) send() {
 func (g *growing) receive(partition uint16) int {
 	got := g.do(partition, Command{Kind: KindReceive, Receive: &Receive{Max: 3, VisibilityMs: 1_000_000}}).Messages
 	for i := range got {
+		readEvicted(g, g.state, nil, &got[i])
 		key, text := got[i].Group, string(got[i].Body)
 		if !g.settings.FIFO {
 			key = text
@@ -146,14 +164,16 @@ func (g *growing) messages() (n int) {
 func TestSplitsChangeNothingForClients(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := growing{T: t, state: NewState(), nowMs: 1_000_000, waits: map[string][]string{}, ids: map[string]uint64{}}
+		level := rapid.SampledFrom([]int{feature.SplitsOnDisk, feature.SplitsOnDisk - 1}).Draw(t, "level")
+		g.state.SetLevel(level)
 		g.settings = Settings{Version: 1, Name: "q", Partitions: uint16(rapid.IntRange(1, 2).Draw(t, "partitions")),
 			RetentionMs: RetentionMsMax,
 			FIFO:        rapid.Bool().Draw(t, "fifo"), DedupPerGroup: true, Delivery: ExactlyOnce}
 		for range rapid.IntRange(1, 120).Draw(t, "steps") {
 			g.nowMs += rapid.Int64Range(0, 20).Draw(t, "pass ms")
 			partition := uint16(rapid.IntRange(0, int(g.settings.Partitions)-1).Draw(t, "partition"))
-			switch rapid.SampledFrom([]string{"send", "send", "send", "receive", "delete", "split", "fold", "restore"}).Draw(t,
-				"step") {
+			steps := []string{"send", "send", "send", "receive", "delete", "split", "fold", "evict", "unfold", "restore"}
+			switch rapid.SampledFrom(steps).Draw(t, "step") {
 			case "send":
 				g.send()
 			case "receive":
@@ -170,9 +190,16 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 				}
 			case "fold":
 				g.do(partition, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
+			case "evict":
+				if level >= feature.SplitsOnDisk {
+					g.do(partition, Command{Kind: KindEvict, Evict: &Evict{MaxMessages: 3}})
+				}
+			case "unfold":
+				g.reload()
 			case "restore":
 				restored := NewState()
 				require.NoError(t, restored.Restore(bytes.NewReader(snapshotOf(t, g.state))))
+				restored.SetLevel(level)
 				require.Equal(t, g.state.Digest(), restored.Digest())
 				g.state = restored
 			}
@@ -184,6 +211,7 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 		for again := true; again; {
 			again = false
 			for partition := range g.settings.Partitions {
+				g.do(partition, Command{Kind: KindExpire}) // a new partition may have segments to reload
 				g.reload()
 				for g.receive(partition) > 0 {
 					again = true

@@ -14,8 +14,8 @@ import (
 // its message log (log.go). This file has the operations that must cover all tiers, such as retention, counting and
 // snapshots. So a new tier needs a field in tiers and a case in each of them.
 //
-// Other code deals with a single tier. Consumers receive, delete and hide only resident messages. A split and a move
-// task wait until spilled messages are resident again. spill_reload.go decides what to load next.
+// Other code deals with a single tier. Consumers receive, delete and hide only resident messages. A move task waits
+// until spilled messages are resident again. spill_reload.go decides what to load next.
 
 // tiers are the places where a partition keeps its messages. Each segment list is nil while it is empty.
 type tiers struct {

@@ -57,8 +57,8 @@ func (s *Store) find(segment *queue.Segment) (location, bool) {
 	lookUp := func() (location, bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		at, ok := s.locations[segment.ID]
-		return at, ok && at.sum == segment.Sum
+		_, at, ok := s.locate(segment)
+		return at, ok
 	}
 	if at, ok := lookUp(); ok {
 		return at, true

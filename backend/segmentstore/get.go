@@ -37,9 +37,9 @@ func (s *Store) getter(segment queue.Segment) func() ([]byte, error) {
 // get is Get without a timeout.
 func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 	s.mu.Lock()
-	at, ok := s.locations[segment.ID]
+	id, at, ok := s.locate(segment)
 	s.mu.Unlock()
-	if !ok || at.sum != segment.Sum {
+	if !ok {
 		return nil, ErrMissing
 	}
 	records, err := s.read(&at)
@@ -47,7 +47,7 @@ func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 	// Record the outcome in the index, unless the segment was moved or deleted during the read.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	latest, ok := s.locations[segment.ID]
+	latest, ok := s.locations[id]
 	if !ok || latest.file != at.file || latest.offset != at.offset {
 		return records, err
 	}
@@ -66,17 +66,22 @@ func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 		latest.damaged = err != nil
 		s.version++
 	}
-	s.locations[segment.ID] = latest
+	s.locations[id] = latest
 	return records, err
 }
 
 // Complete reports whether all of a segment is on disk. Unlike Has, it reads the segment if this process has not yet
 // written or verified it, or if it was damaged at the latest read.
 func (s *Store) Complete(segment queue.Segment) bool {
+	mayShare := s.mayShare()
 	s.mu.Lock()
-	at, ok := s.locations[segment.ID]
+	id, at, ok := s.locate(&segment)
+	if ok { // a running Sweep must keep it, because the caller will not write it again
+		at.round = s.sweepRound
+		s.locations[id] = at
+	}
 	s.mu.Unlock()
-	if !ok || at.sum != segment.Sum {
+	if !ok || (id != segment.ID && !mayShare) {
 		return false
 	}
 	if at.verified && !at.damaged {

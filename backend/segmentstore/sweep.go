@@ -33,12 +33,16 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 		return err
 	}
 
+	s.mu.Lock()
+	s.sweepRound++ // before needed is called, so that Complete can mark segments that are closed later
+	round := s.sweepRound
+	s.mu.Unlock()
 	segments, err := needed()
 	if err != nil {
 		return err
 	}
 	if segments != nil {
-		s.keepOnly(segments)
+		s.keepOnly(segments, round)
 	}
 
 	s.mu.Lock()
@@ -58,11 +62,7 @@ func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 }
 
 // keepOnly forgets all segments except the given ones. The caller holds writing.
-func (s *Store) keepOnly(segments iter.Seq[queue.Segment]) {
-	s.mu.Lock()
-	s.sweepRound++
-	round := s.sweepRound
-	s.mu.Unlock()
+func (s *Store) keepOnly(segments iter.Seq[queue.Segment], round uint64) {
 	lacksSegments := s.markNeeded(segments, round)
 
 	s.mu.Lock()
@@ -76,11 +76,10 @@ func (s *Store) keepOnly(segments iter.Seq[queue.Segment]) {
 func (s *Store) markNeeded(segments iter.Seq[queue.Segment], round uint64) (lacksSegments bool) {
 	for segment := range segments {
 		s.mu.Lock()
-		at, found := s.locations[segment.ID]
-		found = found && at.sum == segment.Sum
+		id, at, found := s.locate(&segment)
 		if found {
 			at.round = round
-			s.locations[segment.ID] = at
+			s.locations[id] = at
 		}
 		s.mu.Unlock()
 		inMemory := segment.Records != nil

@@ -122,8 +122,8 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 	}
 }
 
-// waitsForSplit reports whether a command is a send that must wait until its partition is split in two. Before a split,
-// the partition reloads all its messages from disk. If sends continued, the reloading might never end.
+// waitsForSplit reports whether a command is a send that must wait until its partition is split in two. Below
+// feature.SplitsOnDisk, the partition first reloads all its messages. If sends continued, that might never end.
 func waitsForSplit(target *slot.Slot, request *backend.Execute) bool {
 	if request.Kind != queue.KindSend || !target.SplitsWait() { // a cheap check of the whole slot, to avoid decoding
 		return false

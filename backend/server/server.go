@@ -166,6 +166,7 @@ func (s *Server) registerHandlers(server *rpc.Server) {
 	backend.Handle(server, backend.MigrateRPC, s.migrate)
 	server.Handle(backend.MethodLoad, s.load)
 	backend.Handle(server, backend.RefreshRPC, s.refresh)
+	backend.Handle(server, backend.PrepareSplitRPC, s.prepareSplit)
 	backend.Handle(server, backend.CaptureRPC, s.capture)
 	backend.Handle(server, backend.ReadCaptureRPC, s.readCapture)
 	backend.Handle(server, backend.ReadIntactRPC, s.readIntact)
@@ -307,6 +308,16 @@ func (s *Server) refresh(call *rpc.Call, m *backend.Migration) (*backend.Refresh
 	}
 	splittable, err := slot.Refresh(call.Context(), m.Partition, m.Account, m.Name)
 	return &backend.RefreshResponse{Splittable: splittable}, remoteError(slot, err)
+}
+
+// prepareSplit serves MethodPrepareSplit, which prepares a partition for its next split.
+func (s *Server) prepareSplit(call *rpc.Call, m *backend.Migration) (*backend.SplitProgress, error) {
+	slot, err := s.slot(m.From)
+	if err != nil {
+		return nil, err
+	}
+	progress, err := slot.PrepareSplit(call.Context(), m.Partition, m.Account, m.Name)
+	return &progress, remoteError(slot, err)
 }
 
 // load serves MethodLoad, which reports how busy a slot is. Only the leader responds.

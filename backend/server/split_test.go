@@ -4,18 +4,28 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
+	"chasqui/node/nodetest"
+	"chasqui/node/replicas"
+	"chasqui/node/replication"
 )
 
-// Nothing leaves memory while a split waits for the disk, and receives wait too.
+// Below feature.SplitsOnDisk, nothing leaves memory while a split waits for the disk, and receives wait too.
 func TestProducersDoNotOutrunTheReloadsOfASplit(t *testing.T) {
 	const backlog, producers, sendsMax, bodyBytes = 128, 16, 8, 256 << 10
-	withMemory(t, 0, func(t *testing.T, w *shortage) {
+	synctest.Test(t, func(t *testing.T) {
+		host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
+		w := &shortage{world: newUnplacedWorld(t, host, "backend-1", map[string]string{}, 4<<20, 0)}
+		w.server.level.Store(feature.SplitsOnDisk - 1)
+		require.NoError(t, w.server.Ensure([]Placement{{Slot: slot0, Replicas: []replicas.Placed{{Name: "backend-1"}},
+			Members: []replication.Member{{ID: "backend-1", Address: w.address}}}}))
 		id := queue.PartitionID{Queue: 1}
 		settings := w.create(id.Queue, queue.Settings{FIFO: true})
 		layout := queue.Layout{Partitions: 2, SplitFrom: []uint16{0}}
@@ -27,6 +37,7 @@ func TestProducersDoNotOutrunTheReloadsOfASplit(t *testing.T) {
 		settings.Version, settings.Partitions, settings.SplitFrom = 2, layout.Partitions, layout.SplitFrom
 		w.do(queue.Command{Kind: queue.KindConfigure, Partition: id, Settings: &settings}, 0)
 		slot := w.server.slots[slot0]
+		require.True(t, slot.SendMustWait(id))
 		var running sync.WaitGroup
 		for producer := range producers {
 			running.Go(func() {

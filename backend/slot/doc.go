@@ -74,11 +74,12 @@
 //
 //	delay_schedule.go     advancing their schedules
 //
-// Migrations:
+// Migrations and splits:
 //
 //	migrate.go            taking a partition to another slot
 //	migrate_send.go       sending its data
 //	migrate_migrants.go   activating or discarding the copies afterwards
+//	split.go              splitting a partition that has a backlog on disk
 //
 // Backups and disasters:
 //

@@ -85,6 +85,9 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 			s.waits.markDirty(queue.PartitionID{Queue: command.Partition.Queue, Partition: parent})
 		}
 	}
+	if configures || command.Kind == queue.KindDrop || result.Code == queue.Misrouted {
+		s.continueSplit(s.state.SplitParent(command))
+	}
 	switch command.Kind {
 	case queue.KindSend, queue.KindTransfer:
 		// If the partition is a message log, its readers have new messages too. A transfer may restore a log's messages.

@@ -262,8 +262,8 @@ func (s *Slot) exportLimits(out *outgoingMigration, id queue.PartitionID,
 }
 
 // Refresh gives a partition of this slot the latest settings from the catalog. account and name identify its queue. The
-// result is for callers that want to split the partition. A split needs all messages in memory, and splittable is true
-// if they fit.
+// result is for callers that want to split the partition below feature.SplitsOnDisk. Such a split needs all messages in
+// memory, and splittable is true if they fit.
 func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) (splittable bool, err error) {
 	location, err := s.migrator.Locate(ctx, id, account, name)
 	if err != nil {

@@ -85,19 +85,9 @@ func (s *Slot) sendConcurrently(ctx context.Context, out *outgoingMigration, seg
 // peer. It sends nothing if the segment is gone, because consumers have reached it meanwhile.
 func (s *Slot) sendSegment(ctx context.Context, out *outgoingMigration, segment *queue.Segment,
 	payload queue.Import) error {
-	records, err := s.recordsOf(segment)
-	if err != nil {
-		// The segment is not readable on this host.
-		s.mu.Lock()
-		_, stillNeeded := s.state.HasSegment(segment)
-		s.mu.Unlock()
-		if !stillNeeded {
-			return nil
-		}
-		records, err = s.fetchSegment(ctx, segment)
-		if err != nil {
-			return err
-		}
+	records, err := s.readUnlessConsumed(ctx, segment)
+	if err != nil || records == nil {
+		return err
 	}
 	payload.Segment = queue.Segment{ID: segment.ID, Sum: segment.Sum}
 	payload.Data = records

@@ -198,6 +198,12 @@ func (b bodyReader) readFromRecords(id queue.SegmentID, messages []queue.Evictab
 	if !ok {
 		return errBodyMoved
 	}
+	if storedID := b.store.StoredID(&segment); storedID != id { // the partition has inherited the segment in a split
+		messages = b.readParts(storedID, messages)
+		if len(messages) == 0 {
+			return nil
+		}
+	}
 	records, err := b.readSegment(&segment)
 	copies := [][]byte{records}
 	var damaged *damagedSegment

@@ -114,6 +114,13 @@ func (s *Slot) freeMarked(leaderIndex uint64, segments []queue.Segment, marks []
 	return freed, true
 }
 
+// sharedName identifies a segment without its partition, because another partition may have inherited it in a split.
+type sharedName struct{ queue, number, sum uint64 }
+
+func sharedNameOf(segment *queue.Segment) sharedName {
+	return sharedName{queue: segment.ID.Partition.Queue, number: segment.ID.Number, sum: segment.Sum}
+}
+
 // handleDroppedQuery is the leader's side of freeDropped. It responds with its applied index, and one mark for each
 // segment in the query.
 func (s *Slot) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
@@ -126,9 +133,9 @@ func (s *Slot) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
 	}
 
 	index := s.replica.Applied() // read before the state, so that the state is at least as new
-	sums := map[queue.SegmentID]uint64{}
+	needed := map[sharedName]bool{}
 	for segment := range s.stateSegments().All() {
-		sums[segment.ID] = segment.Sum
+		needed[sharedNameOf(&segment)] = true
 		if s.isMissing(&segment) {
 			// The leader lacks one of its own segments, so the peer's old ones may have the last copy of its messages.
 			return nil, errors.New("this replica is incomplete")
@@ -141,7 +148,7 @@ func (s *Slot) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
 
 	marks := make([]byte, len(queried))
 	for i := range queried {
-		if sums[queried[i].ID] != queried[i].Sum { // the state has no segment with this ID and checksum
+		if !needed[sharedNameOf(&queried[i])] {
 			marks[i] = droppedMark
 		}
 	}

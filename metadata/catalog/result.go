@@ -55,14 +55,17 @@ const (
 	KeyRevoked Code = 19
 	// NoSuchTarget: the command's only mistake is that its RedrivePolicy is MissingTarget.
 	NoSuchTarget Code = 20
+	// Preparing: a partition is preparing the split that the command needs. The sender should repeat the command.
+	// Result.Detail has the progress. The catalog itself never returns this code.
+	Preparing Code = 21
 
-	codeMax = NoSuchTarget
+	codeMax = Preparing
 )
 
 var codeNames = [...]string{"ok", "queue exists", "no such queue", "deleted recently", "purge in progress",
 	"invalid attribute", "too many tags", "not ready", "limit reached", "wrong incarnation", "already assigned",
 	"bad command", "conflict", "protected", "not restorable", "identity exists", "no such identity", "in use",
-	"too many keys", "key revoked", "no such target"}
+	"too many keys", "key revoked", "no such target", "preparing"}
 
 // String returns the code's name.
 func (c Code) String() string {

@@ -107,8 +107,8 @@ func (cs *catalogService) checkQueueGrowth(ctx context.Context, command *catalog
 	if earlier, err := cs.cachedResponse(ctx, command); earlier != nil || err != nil {
 		return earlier, err
 	}
-	if blocker := cs.splitBlocker(ctx, &command.Migration); blocker != "" {
-		return msgpack.Encode(&catalog.Result{Code: catalog.Conflict, Detail: blocker}), nil
+	if rejection := cs.prepareSplit(ctx, &command.Migration); rejection != nil {
+		return msgpack.Encode(rejection), nil
 	}
 	return nil, nil
 }

@@ -5,21 +5,31 @@ import (
 	"fmt"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // This file gives a busy queue another partition. A standard queue simply gets a new, empty partition. A queue that
-// assigns messages to partitions by a hash, such as a FIFO queue, must split an existing partition instead. A split
-// blocks that partition's slot (its Raft group of backend hosts) while it runs, so the slot is asked first whether the
-// split is feasible.
+// assigns messages to partitions by a hash, such as a FIFO queue, must split an existing partition instead. Its
+// consumers wait from the change of the catalog until the split. So the partition's slot (its Raft group of backend
+// hosts) is first asked to prepare the split, which takes as long as reading the backlog once.
 //
 // The functions take a catalog.Migration, which here only names the queue, its busy partition, and the slot for the new
 // one.
 
-// growQueue proposes another partition for a queue. Failures are only logged.
+// SplitProgress says whether a partition is ready for a split, as its slot reports it. It is zero if so.
+type SplitProgress struct {
+	// SegmentsLeft is how many of the partition's Segments (batches of messages on disk) the slot has yet to read.
+	SegmentsLeft, Segments int
+	// Blocker says why the partition cannot be split now, or is "".
+	Blocker string
+}
+
+// growQueue proposes another partition for a queue. Failures are only logged. If the split is still being prepared,
+// the balancer's next attempt finds it ready.
 func (cs *catalogService) growQueue(ctx context.Context, m *catalog.Migration) {
-	if blocker := cs.splitBlocker(ctx, m); blocker != "" {
+	if rejection := cs.prepareSplit(ctx, m); rejection != nil {
 		cs.host.Log.Info("cannot add a partition to a queue yet",
-			"queue", m.Name, "partition", m.Partition, "reason", blocker)
+			"queue", m.Name, "partition", m.Partition, "reason", rejection.Detail)
 		return
 	}
 	defer cs.notifyGrowth(m) // after the proposal
@@ -27,23 +37,48 @@ func (cs *catalogService) growQueue(ctx context.Context, m *catalog.Migration) {
 		"queue", m.Name, "partition", m.Partition, "to", m.To, "reason", m.Reason)
 }
 
-// splitBlocker returns why a partition cannot be split now, or "" if nothing prevents the queue's growth.
-func (cs *catalogService) splitBlocker(ctx context.Context, m *catalog.Migration) string {
+// prepareSplit makes a partition prepare its split. It returns nil if nothing prevents the queue's growth now.
+func (cs *catalogService) prepareSplit(ctx context.Context, m *catalog.Migration) (rejection *catalog.Result) {
 	q := cs.queueOfPartition(m)
-	// Some queues grow without a split. And if the queue does not exist, or this host is not the leader, the proposal
-	// fails anyway.
-	if q == nil || !q.GrowsBySplitting() || !cs.replica.IsLeader() {
-		return ""
+	// Some queues grow without a split. And if the queue does not exist or cannot grow, or this host is not the leader,
+	// the proposal fails anyway.
+	if q == nil || !q.GrowsBySplitting() || !q.CanGrow() || !cs.replica.IsLeader() {
+		return nil
 	}
-	splittable, err := cs.refreshPartition(ctx, q, m.Partition) // asks the leader of the partition's slot
+	reject := func(code catalog.Code, state string) *catalog.Result {
+		return &catalog.Result{Code: code, Detail: fmt.Sprintf("partition %d of %s %s", m.Partition, q.Name, state)}
+	}
+	progress, err := cs.askToPrepareSplit(ctx, q, m.Partition)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("partition %d of %s is not responding: %v", m.Partition, q.Name, err)
-	case !splittable:
-		return fmt.Sprintf("partition %d of %s cannot be split: its backlog is too long, or some of its messages are being "+
-			"moved to another queue", m.Partition, q.Name)
+		return reject(catalog.Conflict, "is not responding: "+err.Error())
+	case progress.Blocker != "":
+		return reject(catalog.Conflict, "cannot be split now: "+progress.Blocker)
+	case progress.SegmentsLeft > 0:
+		percent := 100 - 100*progress.SegmentsLeft/max(progress.Segments, 1)
+		return reject(catalog.Preparing, fmt.Sprintf("is preparing its split, and has read %d%% of its backlog", percent))
 	}
-	return ""
+	return nil
+}
+
+// askToPrepareSplit calls the leader of the partition's slot.
+func (cs *catalogService) askToPrepareSplit(ctx context.Context, q *catalog.Queue,
+	partition uint16) (progress SplitProgress, err error) {
+	if cs.level() < feature.SplitsOnDisk {
+		splittable, err := cs.refreshPartition(ctx, q, partition)
+		if !splittable {
+			progress.Blocker = "some of its messages are being moved to another queue, or it has a long backlog and the " +
+				"upgrade of the cluster is not complete"
+		}
+		return progress, err
+	}
+	address, err := cs.slotLeaderAddress(q.Slots[partition])
+	if err != nil {
+		return progress, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askMigrateTimeout)
+	defer cancel()
+	return cs.cfg.PrepareSplit(ctx, address, q, partition)
 }
 
 // notifyGrowth tells the busy partition, in the background, that its queue has another partition. If the partition must

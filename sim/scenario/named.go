@@ -218,6 +218,10 @@ var besidesFaults = map[string]Scenario{
 	"source-dead-letters": {
 		Recovery: recoveryTime + sourceTime, Topology: Topology{SnapshotEntries: 100}, Workload: deadAtTheSource(),
 	},
+	"split-backlog": {
+		Topology: Topology{SnapshotEntries: 100, OpenMessages: 16, MigrateEvery: 300 * time.Millisecond},
+		Workload: groupedBacklogs(),
+	},
 	"split-brain": {Workload: waiting()},
 	"stolen-key":  {Topology: Topology{Secured: true}},
 	"throttled":   {Topology: Topology{QueueRate: 8}},

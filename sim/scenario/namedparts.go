@@ -22,6 +22,19 @@ func backlogs() workload.Plan {
 	}
 }
 
+// groupedBacklogs are backlogs in FIFO queues that can be split.
+func groupedBacklogs() (plan workload.Plan) {
+	for i := range 3 {
+		name := fmt.Sprintf("lines-%d.fifo", i+1)
+		plan.Queues = append(plan.Queues, workload.Queue{Name: name, VisibilitySeconds: 5, DedupPerGroup: true})
+		plan.Producers = append(plan.Producers, workload.Producer{Queue: name, Rate: 6, BatchMax: 10, BodyBytesMin: 50,
+			BodyBytesMax: 500, Groups: 12})
+		plan.Consumers = append(plan.Consumers, workload.Consumer{Queue: name, Max: 10, WaitSeconds: 5, ThinkMs: 1000,
+			BatchDelete: true})
+	}
+	return plan
+}
+
 // reminderQueues is how many queues reminders has. Each is in one slot, and what is lost may be lost in one of them
 // only.
 const reminderQueues = 8

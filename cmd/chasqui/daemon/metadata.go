@@ -346,9 +346,19 @@ func reachPartitions(p *role, cfg *server.Config) {
 		return load, err == nil && answer.Known
 	}
 	cfg.RefreshPartition = func(ctx context.Context, address string, q *catalog.Queue, partition uint16) (bool, error) {
-		return backend.Refresh(ctx, p.client, address, backend.Migration{
-			Partition: queue.PartitionID{Queue: q.ID, Partition: partition}, Account: q.Account, Name: q.Name,
-			From: q.Slots[partition],
-		})
+		return backend.Refresh(ctx, p.client, address, addressPartition(q, partition))
+	}
+	cfg.PrepareSplit = func(ctx context.Context, address string, q *catalog.Queue,
+		partition uint16) (server.SplitProgress, error) {
+		progress, err := backend.PrepareSplit(ctx, p.client, address, addressPartition(q, partition))
+		return server.SplitProgress(progress), err
+	}
+}
+
+// addressPartition returns the request that names a partition and its slot.
+func addressPartition(q *catalog.Queue, partition uint16) backend.Migration {
+	return backend.Migration{
+		Partition: queue.PartitionID{Queue: q.ID, Partition: partition}, Account: q.Account, Name: q.Name,
+		From: q.Slots[partition],
 	}
 }

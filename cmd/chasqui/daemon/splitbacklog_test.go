@@ -16,12 +16,12 @@ import (
 	"chasqui/cmd/chasqui/drill"
 )
 
-// Even a short backlog waits on the disk, and a split needs all messages in memory.
+// The backlog is larger than what the last release could reload for a split.
 func TestAFIFOQueueWithABacklogOnTheDiskIsSplit(t *testing.T) {
 	drill.SkipLong(t)
 	drill.Run(t, "", func(d *drill.Drill) {
 		const groups, bodyBytes = 8, 256 << 10
-		const messages = 2 * budget.WaitingBytes / bodyBytes
+		const messages = 5 * budget.WaitingBytes / bodyBytes
 		d.Dev("")
 		d.AwaitCommand("queue create q.fifo -a DeduplicationScope=messageGroup")
 		client := d.Client([2]string{"any", "any"})

@@ -91,6 +91,8 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodReadCapture: {"backend_read_capture", backendHost},
 	backend.MethodListCapture: {"backend_list_capture", backendHost},
 
+	backend.MethodPrepareSplit: {"backend_prepare_split", backendHost},
+
 	backend.MethodReleaseCapture: {"backend_release_capture", backendHost},
 
 	backend.MethodLost:   {"backend_lost", backendHost},
@@ -220,6 +222,8 @@ var callers = map[rpc.Method][]string{
 	backend.MethodReadIntact:  {operator},
 	backend.MethodReadCapture: {operator},
 	backend.MethodListCapture: {operator},
+
+	backend.MethodPrepareSplit: {metadataHost},
 
 	backend.MethodReleaseCapture: {operator},
 

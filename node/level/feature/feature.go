@@ -51,4 +51,6 @@ const (
 	MissingTargetLast = 13
 	// Takes lets operators take messages out of segments, whose snapshots then say which messages they have.
 	Takes = 13
+	// SplitsOnDisk splits a partition without reloading its backlog. Its halves then share segments on disk.
+	SplitsOnDisk = 13
 )

@@ -51,6 +51,7 @@ func (a *aimer) leader(group string) string { return a.cluster.Witness.Leader(gr
 // operationOfCommand is by the names in backend/queue/kinds.go.
 var operationOfCommand = map[string]scenario.Operation{
 	"withhold": scenario.Backup, "migrate": scenario.Migration, "bring": scenario.Migration,
+	"divide": scenario.Migration, "split": scenario.Migration,
 	"fold": scenario.Spill, "unfold": scenario.Spill, "evict": scenario.Spill, "inline": scenario.Spill,
 	"load": scenario.Spill, "fetch": scenario.Intake, "schedule": scenario.Intake,
 	"configure": scenario.Change, "purge": scenario.Change, "drop": scenario.Change, "seek": scenario.Change,

@@ -27,9 +27,8 @@ queues automatically, so use this command to prepare for an expected load. Parti
 In a FIFO queue, the message groups are divided between the partitions, and each group keeps its order. This requires
 DeduplicationScope=messageGroup.
 
-A split needs all messages of the partition in memory, and its clients wait while they are loaded from disk. So a
-partition is not split if its backlog is above 64 MiB or 65,536 messages, or would take the host above half of
---max-memory.
+Before the split, the partition reads its backlog from disk once, while it continues to serve. The command shows the
+progress. If you interrupt it, the queue is not changed.
 
 Examples:
 
@@ -39,10 +38,12 @@ Examples:
 
 // Run gives a queue another partition.
 func (c *growCommand) Run(g *cli.Global, q *Command) error {
-	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		if err := admin.Client.Grow(ctx, c.Account, c.Name, c.Partition, c.Slot); err != nil {
+	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		if err := c.grow(ctx, g, admin); err != nil {
 			return err
 		}
+		ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+		defer cancel()
 		record, err := admin.Client.GetQueue(ctx, c.Account, c.Name)
 		if err != nil {
 			return err
@@ -52,6 +53,23 @@ func (c *growCommand) Run(g *cli.Global, q *Command) error {
 			"queue": c.Name, "partitions": len(record.Slots), "slots": record.Slots,
 		}, nil, [][]string{{text}})
 	})
+}
+
+// grow adds the partition. It waits for as long as a split is being prepared, and shows the progress.
+func (c *growCommand) grow(ctx context.Context, g *cli.Global, admin *access.Admin) error {
+	shown := ""
+	for {
+		attempt, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+		err := admin.Client.Grow(attempt, c.Account, c.Name, c.Partition, c.Slot)
+		cancel()
+		if !errors.Is(err, metadata.ErrPreparing) {
+			return err
+		}
+		if progress := err.Error(); progress != shown {
+			fmt.Fprintln(g.Stderr, cli.Plain(progress))
+			shown = progress
+		}
+	}
 }
 
 // deletedLine is a deleted queue. RestorableUntil is nil if it cannot be restored.
