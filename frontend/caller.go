@@ -51,8 +51,6 @@ type caller struct {
 	// that API, and serviceOp is the service's handler for the request.
 	api       *extension.API
 	serviceOp extension.Operation
-	// consoleAction is the action that a user of the web console has asked for. It is "" for all other callers.
-	consoleAction string
 	// queuePath is the request's path if that is the path of a queue, and otherwise "". It selects the queue if the
 	// request has no QueueUrl parameter.
 	queuePath string

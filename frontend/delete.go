@@ -48,13 +48,6 @@ func (s *Server) deleteMessage(ctx context.Context, c *caller,
 	if req.Entry.ReceiptHandle == "" {
 		return nil, missingParameter("ReceiptHandle")
 	}
-	// A user of the web console may also remove messages that consumers hold. If removeForVisitor leaves the message
-	// alone, an ordinary delete follows.
-	if c.consoleAction != "" {
-		if done, err := s.removeForVisitor(ctx, c, req.Entry.ReceiptHandle); done || err != nil {
-			return protocol.Empty{}, err
-		}
-	}
 	return s.applyToMessage(ctx, c, queue.KindDelete, handleEntry{receiptHandle: req.Entry.ReceiptHandle})
 }
 

@@ -38,14 +38,8 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 			account: v.Account, requestID: id.String(), binaryRequestID: queue.RequestID(id), began: s.host.Clock.Now(),
 		},
 		principal: v.Principal, operator: v.Operator, baseURL: v.Base, httpRequest: r, remoteAddr: r.RemoteAddr,
-		bodyBytes: len(body), consoleAction: name,
+		bodyBytes: len(body),
 	}
-	// The console has an action of its own that moves a message to the dead-letter queue. That action is executed as a
-	// DeleteMessage. The handler of DeleteMessage finds the original name in c.consoleAction.
-	if name == deadLetterAction {
-		name = "DeleteMessage"
-	}
-
 	action, response, err := s.executeForVisitor(r, c, name, body)
 	if err == nil {
 		responseBody, err = encodeForVisitor(c, action, response)

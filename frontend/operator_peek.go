@@ -74,21 +74,6 @@ func AdvanceToSpilled(record *catalog.Queue, after map[int]uint64) (moved bool) 
 	return moved
 }
 
-// PeekOne returns the message with a sequence number in a partition. ok is false if it is gone. PeekOne does not check
-// permissions: the caller must.
-func (s *Server) PeekOne(ctx context.Context, record *catalog.Queue, partition int,
-	seq uint64) (message Peeked, ok bool, err error) {
-	found, ok, err := s.partitions.PeekOne(ctx, record, partition, seq)
-	if err != nil || !ok {
-		return Peeked{}, false, err
-	}
-	decrypted, err := s.decryptPeeked(ctx, record, []partitions.Peeked{found})
-	if err != nil {
-		return Peeked{}, false, err
-	}
-	return decrypted[0], true, nil
-}
-
 // decryptPeeked decrypts messages, decodes their attributes, and gives them receipt handles.
 func (s *Server) decryptPeeked(ctx context.Context, record *catalog.Queue,
 	found []partitions.Peeked) (messages []Peeked, err error) {

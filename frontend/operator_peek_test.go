@@ -35,13 +35,10 @@ func TestPeekShowsMessagesAndChangesNothing(t *testing.T) {
 	// its consumer works on it
 	s.Fails("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle})
 	s.OK("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": found[1].ReceiptHandle})
-	one, ok, err := s.PeekOne(t.Context(), record, found[0].Partition, found[0].Seq)
+	one, err := s.Scan(t.Context(), record, &peek.Scan{Limit: 10})
 	require.NoError(t, err)
-	require.True(t, ok)
-	require.Equal(t, "one", string(one.Body))
-	_, ok, err = s.PeekOne(t.Context(), record, found[1].Partition, found[1].Seq)
-	require.NoError(t, err)
-	require.False(t, ok, "it was deleted")
+	require.Len(t, one.Messages, 1, "the other was deleted")
+	require.Equal(t, "one", string(one.Messages[0].Body))
 }
 
 // A schedule has a handle that ends it. There is no receive whose timeout the handle could change.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -22,85 +21,11 @@ import (
 )
 
 // This file lets people delete a stuck message or move it to the dead-letter queue, even while a consumer holds it. SQS
-// clients cannot do that. There are two entry points: removeForVisitor for a user of the web console (a visitor), and
-// ServeRemoval for the chasqui command. Both first find the message with a peek, which reads it without receiving it.
+// clients cannot do that. ServeRemoval does it for the chasqui command, and first finds the message with a peek, which
+// reads it without receiving it.
 //
 // Every removal is written to this frontend's audit log. Removals by operators also go to the audit trail, which is
 // stored in the catalog and has a limited size.
-
-// deadLetterAction is the console's variant of DeleteMessage that moves the message to the dead-letter queue.
-const deadLetterAction = "DeadLetterMessage"
-
-// HTTP headers with which the console qualifies a delete.
-const (
-	// seqHeader has the sequence number under which the peek has listed the message. Usually the receipt handle has the
-	// same number. But a delayed message on disk is listed under an artificial number, and its handle has the real one.
-	seqHeader = "Chasqui-Seq"
-	// copiedHeader says that this delete completes a move: the console has already sent a copy of the message to another
-	// queue. The console moves thousands of dead letters in this way. Their removals are kept out of the audit trail,
-	// because they would push out all other events.
-	copiedHeader = "Chasqui-Copied"
-)
-
-// removeForVisitor removes the message with a receipt handle that a peek has returned. If done is false and there is no
-// error, the caller must execute an ordinary delete instead.
-func (s *Server) removeForVisitor(ctx context.Context, c *caller, receipt string) (done bool, err error) {
-	record, err := s.queueOf(ctx, c)
-	if err != nil {
-		return false, err
-	}
-	handle, err := newReceiptCodec(record).decode(receipt)
-	if err != nil {
-		return false, err
-	}
-	client := s.partitionsFor(&c.requestState, record)
-	deadLetter := c.consoleAction == deadLetterAction
-	copied := c.httpRequest.Header.Get(copiedHeader) != "" && !deadLetter
-
-	m, found, err := peekByHandle(ctx, client, record, handle, c.httpRequest.Header.Get(seqHeader))
-	if err != nil {
-		return false, err
-	}
-
-	// An ordinary delete handles three cases: the handle is a consumer's, the message is a schedule, or the console has
-	// copied a message that the peek no longer finds.
-	fromReceive := !handle.FromPeek()
-	isSchedule := found && m.Schedule != ""
-	copiedAndGone := copied && !found
-	needsOrdinaryDelete := fromReceive || isSchedule || copiedAndGone
-	if needsOrdinaryDelete && !deadLetter { // an ordinary delete cannot move a message to the dead-letter queue
-		return false, nil
-	}
-	if !found || fromReceive { // the removal below needs the message, and a handle from a peek
-		return true, errMessageGone
-	}
-
-	// A copied message stays out of the audit trail only if no consumer has received it. Otherwise a visitor could hide
-	// any removal by setting copiedHeader.
-	neverReceived := m.Receive == 0 // m.Receive is the receive count
-	options := removalOptions{deadLetter: deadLetter, skipAuditTrail: copied && neverReceived}
-	err = s.remove(ctx, client, c.actor(c.consoleAction), record, &m, options)
-	var refusal peek.Refusal
-	if errors.As(err, &refusal) {
-		err = apierror.New(apierror.Unsupported, "Not done: "+string(refusal)+".")
-	}
-	return true, err
-}
-
-// peekByHandle returns the message that handle deletes. It first tries the sequence number in handle, and then the one
-// in listedSeqText, which is the value of seqHeader.
-func peekByHandle(ctx context.Context, client *partitions.Client, record *catalog.Queue, handle partitions.Handle,
-	listedSeqText string) (m partitions.Peeked, found bool, err error) {
-	listedSeq, parseErr := strconv.ParseUint(listedSeqText, 10, 64)
-	hasOtherSeq := parseErr == nil && listedSeq != handle.Seq
-
-	m, found, err = client.PeekOne(ctx, record, handle.Partition, handle.Seq)
-	if err == nil && !found && hasOtherSeq {
-		m, found, err = client.PeekOne(ctx, record, handle.Partition, listedSeq)
-	}
-	// seqHeader could name another message. m.ToDelete is the handle that deletes m, so it must match the given handle.
-	return m, found && m.ToDelete.Seq == handle.Seq, err
-}
 
 // ServeRemoval serves an operator's request to remove the message with an ID. The request arrives by RPC (see
 // peek.ServeRemovals), and peer is its sender. The error wraps peek.ErrNoMessage if the message or its queue does not
@@ -123,7 +48,7 @@ func (s *Server) ServeRemoval(ctx context.Context, peer rpc.Peer, request *peek.
 	if err != nil {
 		return err
 	}
-	err = s.remove(ctx, s.partitions, actor, record, m, removalOptions{deadLetter: request.DeadLetter})
+	err = s.remove(ctx, s.partitions, actor, record, m, request.DeadLetter)
 	if errors.Is(err, apierror.ErrNoAudit) {
 		return peek.Refusal("the server log of " + s.host.Name + " cannot store the audit record. See chasqui status")
 	}
@@ -132,24 +57,12 @@ func (s *Server) ServeRemoval(ctx context.Context, peer rpc.Peer, request *peek.
 
 const errMessageChanged peek.Refusal = "the message has just been received, deleted or moved. Try again"
 
-var errMessageGone = apierror.New(apierror.NoSuchResource, "Not done: the message is no longer at this position. "+
-	"It was deleted, moved to the dead-letter queue, expired, or was relocated within a long backlog.")
-
-type removalOptions struct {
-	deadLetter     bool // move the message to the dead-letter queue instead of deleting it
-	skipAuditTrail bool // keep the removal out of the audit trail
-}
-
 // remove deletes a peeked message or moves it to the dead-letter queue, and records who did so.
 func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *catalog.Actor, record *catalog.Queue,
-	m *partitions.Peeked, options removalOptions) error {
-	deadLetter := options.deadLetter
+	m *partitions.Peeked, deadLetter bool) error {
 	removal := catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}
-	logIsOnlyRecord := options.skipAuditTrail || !auditTrailRecordsRemovals(actor)
-	if logIsOnlyRecord { // then the attempt must be logged before it begins
-		if err := s.auditAttempt(ctx, s.eventOfRemoval(actor, record, removal)); err != nil {
-			return err
-		}
+	if err := s.auditRemovalAttempt(ctx, actor, record, removal); err != nil {
+		return err
 	}
 	if err := checkRemovable(record, m, deadLetter); err != nil {
 		return err
@@ -182,7 +95,7 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	if err == nil && code != queue.OK {
 		return errMessageChanged
 	}
-	s.auditRemoval(ctx, actor, record, removal, options.skipAuditTrail, err)
+	s.auditRemoval(ctx, actor, record, removal, err)
 	return err
 }
 
@@ -250,7 +163,7 @@ func (t *taker) auditOutcomes(ctx context.Context, batch []takeItem) {
 			moved = append(moved, item)
 			failure = cmp.Or(failure, itemFailure)
 		} else {
-			t.server.auditRemoval(ctx, t.actor, t.record, t.removalOf(&item), false, itemFailure)
+			t.server.auditRemoval(ctx, t.actor, t.record, t.removalOf(&item), itemFailure)
 		}
 	}
 	if len(moved) > 0 {
@@ -351,10 +264,9 @@ func (s *Server) auditRemovalAttempt(ctx context.Context, actor *catalog.Actor, 
 	return s.auditAttempt(ctx, s.eventOfRemoval(actor, record, removal))
 }
 
-// auditRemoval records a removal that has succeeded or has an unknown outcome. failure is the removal's error. With
-// skipAuditTrail, the audit trail does not get the event.
+// auditRemoval records a removal that has succeeded or has an unknown outcome. failure is the removal's error.
 func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
-	removal catalog.Removal, skipAuditTrail bool, failure error) {
+	removal catalog.Removal, failure error) {
 	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
 		return
 	}
@@ -363,7 +275,7 @@ func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record 
 		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}
 	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
-	if failure == nil && !skipAuditTrail && auditTrailRecordsRemovals(actor) {
+	if failure == nil && auditTrailRecordsRemovals(actor) {
 		if err := s.catalog.NoteRemoval(metadata.WithActor(ctx, actor), record, removal); err != nil {
 			s.host.Log.Warn("the removal of a message is in this server log, but may be missing from the audit trail",
 				"error", err)

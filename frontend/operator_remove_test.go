@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,19 +16,21 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 )
 
 func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
-	for _, c := range []struct{ name, action, event string }{
-		{name: "q", action: "DeleteMessage", event: "RemoveMessage"},
-		{name: "q.fifo", action: "DeleteMessage", event: "RemoveMessage"},
-		{name: "q", action: deadLetterAction, event: deadLetterAction},
-		{name: "q.fifo", action: deadLetterAction, event: deadLetterAction},
+	for _, c := range []struct {
+		name, event string
+		action      peek.Action
+	}{
+		{"q", "RemoveMessage", peek.Delete}, {"q.fifo", "RemoveMessage", peek.Delete},
+		{"q", "DeadLetterMessage", peek.DeadLetter}, {"q.fifo", "DeadLetterMessage", peek.DeadLetter},
 	} {
-		t.Run(c.name+" "+c.action, func(t *testing.T) {
+		t.Run(c.name+" "+string(c.action), func(t *testing.T) {
 			w := newWorld(t)
 			s := w.frontend(t)
 			var kind []string
@@ -40,32 +43,21 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 			s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "bad", "MessageGroupId": "g"})
 			require.Len(t, s.Receive(url), 1)
 			s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "good", "MessageGroupId": "g"})
-			look := &peek.Request{Account: testAccount, Queue: c.name, Most: 5}
-			found, err := s.ServePeek(t.Context(), rpc.Peer{}, look)
-			require.NoError(t, err)
-			request := document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle}
+			found := s.scanAll(t, url, peek.Scan{})
+			bad := found[slices.Index(bodiesOf(found), "bad")]
+			request := document{"QueueUrl": url, "ReceiptHandle": bad.ReceiptHandle}
 			require.Contains(t, s.Fails("DeleteMessage", request), "has expired")
 
-			body, err := json.Marshal(request)
-			require.NoError(t, err)
-			visit := func() (int, []byte) {
-				return s.Visit(httptest.NewRequest(http.MethodPost, "/", nil),
-					&Visitor{Operator: "alice@host", Account: testAccount}, c.action, body)
-			}
-			status, answer := visit()
-			require.Equal(t, http.StatusOK, status, "%s", answer)
+			require.Equal(t, peek.Done, s.takeAsVisitor(t, url, c.action, bad))
 			require.NoError(t, w.Move())
-			left, err := s.ServePeek(t.Context(), rpc.Peer{}, look)
-			require.NoError(t, err)
-			require.Len(t, left, 1)
+			require.Len(t, s.scanAll(t, url, peek.Scan{}), 1)
 			require.Equal(t, []string{"good"}, frontendtest.Bodies(s.Receive(url)))
-			require.Equal(t, c.action == deadLetterAction, len(s.Receive(dead)) == 1)
-			_, answer = visit()
-			require.Contains(t, string(answer), "no longer at this position")
+			require.Equal(t, c.action == peek.DeadLetter, len(s.Receive(dead)) == 1)
+			require.Equal(t, peek.Gone, s.takeAsVisitor(t, url, c.action, bad))
 
 			events, _ := w.Catalog.Events(testAccount, 0, 10)
 			last := events[len(events)-1]
-			require.Equal(t, []string{c.event, "alice@host", found[0].ID},
+			require.Equal(t, []string{c.event, "alice@host", bad.ID},
 				[]string{last.Name, last.Actor.Operator, last.Changed["messageId"]})
 		})
 	}
@@ -83,32 +75,38 @@ func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
 	require.NoError(t, err)
 	m, err := s.findMessage(t.Context(), record, found[0].ID)
 	require.NoError(t, err)
-	err = s.remove(t.Context(), s.partitions, &catalog.Actor{KeyID: "AKIAANN"}, record, m, removalOptions{})
+	err = s.remove(t.Context(), s.partitions, &catalog.Actor{KeyID: "AKIAANN"}, record, m, false)
 	require.ErrorIs(t, err, apierror.ErrNoAudit, "the trail takes no removals with access keys")
 	removal := &peek.Removal{Account: testAccount, Queue: "q", ID: found[0].ID}
 	require.NoError(t, s.ServeRemoval(t.Context(), rpc.Peer{ID: "ann"}, removal), "the message was still there")
 }
 
 func TestAVisitorsDeleteOfAWaitingMessageIsAudited(t *testing.T) {
-	for _, copied := range []string{"", "1"} {
-		w, log := newWorld(t), new(nodetest.Output)
-		w.Host.Log = slog.New(slog.NewTextHandler(log, nil))
-		s := w.frontend(t)
-		url := s.Create("q")
-		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "waiting"})
-		found, err := s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 1})
-		require.NoError(t, err)
-		body, err := json.Marshal(document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle})
-		require.NoError(t, err)
-		r := httptest.NewRequest(http.MethodPost, "/", nil)
-		r.Header.Set(copiedHeader, copied)
-		status, answer := s.Visit(r, &Visitor{Operator: "alice@host", Account: testAccount}, "DeleteMessage", body)
-		require.Equal(t, http.StatusOK, status, "%s", answer)
-		require.Empty(t, s.Receive(url))
-		require.Regexp(t, "RemoveMessage.*"+found[0].ID, log.String())
-		events, _ := w.Catalog.Events(testAccount, 0, 10)
-		require.Equal(t, copied == "", len(events) > 0 && events[len(events)-1].Changed["messageId"] == found[0].ID)
-	}
+	w, log := newWorld(t), new(nodetest.Output)
+	w.Host.Log = slog.New(slog.NewTextHandler(log, nil))
+	s := w.frontend(t)
+	url := s.Create("q")
+	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "waiting"})
+	m := s.scanAll(t, url, peek.Scan{})[0]
+	require.Equal(t, peek.Done, s.takeAsVisitor(t, url, peek.Delete, m))
+	require.Empty(t, s.Receive(url))
+	require.Regexp(t, "RemoveMessage.*"+m.ID, log.String())
+	events, _ := w.Catalog.Events(testAccount, 0, 10)
+	require.Equal(t, m.ID, events[len(events)-1].Changed["messageId"])
+}
+
+// takeAsVisitor takes a message as the operator alice@host does in the console.
+func (s *testServer) takeAsVisitor(t *testing.T, url string, action peek.Action, m peek.Message) peek.Status {
+	body, err := json.Marshal(inspection(t, url, peek.Take{Action: action, Addresses: []peek.Address{m.Address}}))
+	require.NoError(t, err)
+	visitor := &Visitor{Operator: "alice@host", Account: testAccount}
+	status, answer := s.Visit(httptest.NewRequest(http.MethodPost, "/", nil), visitor, protocol.TakeAction, body)
+	require.Equal(t, http.StatusOK, status, "%s", answer)
+	var response struct{ Result string }
+	var taken peek.Taken
+	require.NoError(t, json.Unmarshal(answer, &response))
+	require.NoError(t, json.Unmarshal([]byte(response.Result), &taken))
+	return taken.Outcomes[0].Status
 }
 
 func TestAMessageOfALeaderlessQueueIsNeverTakenForSpilled(t *testing.T) {

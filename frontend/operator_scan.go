@@ -10,6 +10,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -198,7 +199,7 @@ func (c *pageCollector) add(ctx context.Context, stored []partitions.Peeked) (us
 func (c *pageCollector) selects(m *Peeked) bool {
 	filter := &c.request.Filter
 	switch {
-	case filter.Address != (peek.Address{}) && filter.Address.ID != m.MessageID:
+	case filter.Address.ID != (protocol.MessageID{}) && filter.Address.ID != m.MessageID:
 		return false
 	case filter.State == peek.Delayed && m.Schedule != "":
 		return false

@@ -250,3 +250,16 @@ func TestThePermissionsOfAScanAndATake(t *testing.T) {
 	result(protocol.TakeAction, take, &taken)
 	require.Equal(t, peek.Done, taken.Outcomes[0].Status)
 }
+
+func TestAnAddressWithoutAnIDSelectsTheMessageAtItsPosition(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	url := s.Create("q", "ChasquiPartitions", "1")
+	for _, body := range []string{"one", "two"} {
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": body})
+	}
+	all := s.scanAll(t, url, peek.Scan{})
+	at := peek.Scan{Filter: peek.Filter{Address: peek.Address{Seq: all[1].Address.Seq}}}
+	require.Equal(t, all[1:], s.scanAll(t, url, at))
+	at.Address.ID = all[0].Address.ID
+	require.Empty(t, s.scanAll(t, url, at))
+}

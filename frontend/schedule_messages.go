@@ -148,9 +148,8 @@ func (s *Server) auditDeletedSchedules(ctx context.Context, c *caller, record *c
 	failure error) {
 	for i := range entries {
 		if entry := &entries[i]; entry.schedule != "" {
-			const skipAuditTrail = false // the audit trail may get the event too
 			removal := catalog.Removal{Schedule: entry.schedule}
-			s.auditRemoval(ctx, c.actor("DeleteSchedule"), record, removal, skipAuditTrail, cmp.Or(failure, entry.err))
+			s.auditRemoval(ctx, c.actor("DeleteSchedule"), record, removal, cmp.Or(failure, entry.err))
 		}
 	}
 }

@@ -37,7 +37,7 @@ type Scan struct {
 type Filter struct {
 	// IDs are message IDs.
 	IDs []string `json:"ids,omitempty"`
-	// Address selects one message, without a search.
+	// Address selects one message, without a search. If its ID is zero, the message may have any ID.
 	Address Address `json:"address,omitzero"`
 	// Text occurs in the body or an attribute, or is NAME=VALUE; see fields.NewFilter.
 	Text string `json:"text,omitempty"`

@@ -93,10 +93,11 @@ func removeByButton(action string) func(*drill.Drill, string) {
 			require.Equal(d, http.StatusOK, response.StatusCode, "%s", answer)
 			return answer
 		}
-		var list struct{ Messages []struct{ Handle string } }
+		var list struct{ Messages []struct{ Address string } }
 		require.NoError(d, json.Unmarshal(ask(http.MethodGet, "messages?account="+drill.Account+"&name="+queue, ""), &list))
-		ask(http.MethodPost, action+"?account="+drill.Account,
-			fmt.Sprintf(`{"QueueUrl": %q, "ReceiptHandle": %q}`, *drill.URL(queue), list.Messages[0].Handle))
+		take := fmt.Sprintf(`{"action": %q, "addresses": [%q]}`, action, list.Messages[0].Address)
+		ask(http.MethodPost, "ChasquiTakeMessages?account="+drill.Account,
+			fmt.Sprintf(`{"QueueUrl": %q, "Request": %q}`, *drill.URL(queue), take))
 	}
 }
 

@@ -45,7 +45,7 @@ func TestInABrowser(t *testing.T) {
 	}{
 		{"every page", everyPage}, {"every dialog", everyDialog}, {"a message that leaves is still shown", leavesWhileRead},
 		{"dead letters are mended and deleted", mendedDeadLetters}, {"a message stays text", messagesStayText},
-		{"messages are sent back unchanged", sentBackUnchanged}, {"dead letters get another value",
+		{"an edit keeps the attributes", editKeepsAttributes}, {"dead letters get another value",
 			deadLettersGetAnotherValue}, {"messages are found", messagesAreFound}, {"a queue is made with its dead-letter queue",
 			queueWithItsDeadLetters}, {"a message is sent again, edited", sentAgain}, {"an edit changes nothing else",
 			editsOnlyWhatIsTyped}, {"the keyboard is enough", keyboardIsEnough}, {"the keyboard is enough for the rest",
@@ -60,6 +60,8 @@ func TestInABrowser(t *testing.T) {
 		{"trouble leads to its remedy", troubleLeadsOn},
 		{"a redrive names paused targets", redriveIntoAPause},
 		{"a user with few rights", userWithFewRights}, {"a read-only login has no buttons that fail", readOnlyLogin},
+		{"a long search is stopped", longSearchIsStopped},
+		{"all dead letters get another value", allDeadLettersGetAnotherValue},
 		{"a redrive says what it has moved", redriveIsCounted},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
@@ -170,6 +172,13 @@ func (p *tab) set(width int64, scheme string) {
 	require.NoError(p, err)
 }
 
+// The addresses of some messages of each invented queue.
+const (
+	first  = "0.1.01000000-0000-0000-0000-000000000000"
+	fourth = "0.4.04000000-0000-0000-0000-000000000000"
+	fifth  = "0.5.05000000-0000-0000-0000-000000000000"
+)
+
 const hasText = "document.body.innerText.includes"
 
 // judge requires that axe finds no fault in the page. The file of axe-core is in CHASQUI_AXE.
@@ -211,7 +220,7 @@ func everyPage(p *tab) {
 			"document.querySelector('a[href=\"/console/users/000000000000/alice\"]') && " +
 			"document.querySelector('.messages') && " + hasText + "('wholesale') && " + hasText + "('lacks a right <i>') && " +
 			hasText + "('AROAEXAMPLE:<b>checkout</b>')"},
-		{"queues/000000000000/payments.fifo", hasText + "('customer-4711')"}, {"queues/000000000000/orders/0-5",
+		{"queues/000000000000/payments.fifo", hasText + "('customer-4711')"}, {"queues/000000000000/orders/" + fifth,
 			hasText + "('SenderId')"},
 		{"topics", hasText + "('payments.fifo')"}, {"topics/000000000000/orders", hasText + "('the queue does not exist')"},
 		{"dead-letters", hasText + "('invoices-dead')"}, {"dead-letters/000000000000/orders-dead",
@@ -249,9 +258,9 @@ func everyDialog(p *tab) {
 		{"queues", hasText + "('thumbnails')", []string{"Create a queue"}},
 		{"queues/000000000000/orders", hasText + "('cost-center')", []string{"Send a message", "Purge…",
 			"Delete…", "Change"}},
-		{"queues/000000000000/orders/0-5", hasText + "('SenderId')", []string{"Edit and resend", "Delete…"}},
+		{"queues/000000000000/orders/" + fifth, hasText + "('SenderId')", []string{"Edit and resend", "Delete…"}},
 		{"queues/000000000000/orders-dead", hasText + "('cost-center')", []string{"Redrive…"}},
-		{"queues/000000000000/orders-dead/0-5", hasText + "('SenderId')", []string{"Edit and send back…"}},
+		{"queues/000000000000/orders-dead/" + fifth, hasText + "('SenderId')", []string{"Edit and send back…"}},
 		{"topics", hasText + "('payments.fifo')", []string{"Create a topic"}},
 		{"topics/000000000000/orders", hasText + "('invoices')", []string{"Publish a message", "Subscribe…",
 			"Delete…", "Unsubscribe…"}},
@@ -286,12 +295,9 @@ func everyDialog(p *tab) {
 // A user reads a message that a consumer deletes.
 func leavesWhileRead(p *tab) {
 	p.open("queues/000000000000/orders", "document.querySelector('.messages a')")
-	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](`
-		EventSource = class extends EventSource { constructor(url) { super(url); window.watched = url; } };
-		document.querySelector('.messages a[href$="/0-1"]').click()`)))
+	p.do(`document.querySelector('.messages a[href*="/0.1."]').click()`)
 	p.until(hasText + "('SenderId') && " + hasText + "('card declined')")
 	p.until(hasText + "('ID 01000000-0000-0000-0000-000000000000')")
-	p.until("/id=.{36}/.test(window.watched)") // without the ID, the history lacks its end
 	p.fake.mu.Lock()
 	p.fake.queues["orders"].messages = p.fake.queues["orders"].messages[1:]
 	p.fake.mu.Unlock()
@@ -315,7 +321,7 @@ func deadLettersPart(p *tab) {
 	p.until(hasText + "('Dead letters from gone, nightly-reports, thumbnails')")
 	require.NoError(p, chromedp.Do(p.ctx,
 		chromedp.Evaluate[chromedp.Void]("document.querySelector('dialog button.main').click()")))
-	p.until(hasText + "('2 of 3 sent back. Messages for gone were not sent back')")
+	p.until(hasText + "('2 messages sent back. 1 message stays here: gone does not exist.')")
 	p.fake.mu.Lock()
 	defer p.fake.mu.Unlock()
 	for _, origin := range []string{"thumbnails", "nightly-reports"} {
@@ -326,7 +332,7 @@ func deadLettersPart(p *tab) {
 
 // An edited dead letter goes to the queue that it came from, and not into the dead-letter queue again.
 func mendedDeadLetters(p *tab) {
-	p.open("queues/000000000000/orders-dead/0-1", hasText+"('SenderId')")
+	p.open("queues/000000000000/orders-dead/"+first, hasText+"('SenderId')")
 	p.click("Edit and send back…")
 	p.until("document.querySelector('dialog input[name=to]')?.value === 'orders'")
 	require.NoError(p,
@@ -349,7 +355,7 @@ func mendedDeadLetters(p *tab) {
 	p.until(hasText + "('2 messages deleted')")
 	p.fake.mu.Lock()
 	defer p.fake.mu.Unlock()
-	require.Equal(p, []string{"SendMessage", "DeleteMessage", "DeleteMessage", "DeleteMessage"}, p.fake.actions)
+	require.Equal(p, []string{"SendMessage", "delete", "delete", "delete"}, p.fake.actions)
 }
 
 // All failures have a value that no message in the queue has. One of them gets another value, and dies again.
@@ -367,8 +373,8 @@ func deadLettersGetAnotherValue(p *tab) {
 	p.press("EUR", kb.Enter)
 	p.until(hasText + "('1 message sent back to orders') && " + hasText + "('No consumer has processed it yet')")
 	p.fake.mu.Lock()
-	require.Equal(p, []string{"SendMessage", "DeleteMessage"}, p.fake.actions)
-	require.Contains(p, string(p.fake.last), `/orders","MessageBody":"{\"order\": 0, \"currency\": \"EUR\"}"`)
+	require.Equal(p, []string{"move"}, p.fake.actions)
+	require.Equal(p, `{"order": 0, "currency": "EUR"}`, string(p.fake.queues["orders"].messages[700].Body))
 	p.fake.life = append(p.fake.life, history.Event{AtMs: time.Now().UnixMilli(), Kind: history.DeadLettered})
 	p.fake.mu.Unlock()
 	p.until(hasText + "('It was dead-lettered again at')")
@@ -403,10 +409,10 @@ func messagesAreFound(p *tab) {
 	}
 	p.open("queues/000000000000/orders", "document.querySelector('.messages')")
 	search("order=70500")
-	p.until(hasText + "('1 message with “order=70500”; 700 of about') && document.querySelectorAll('.messages tbody " +
-		"tr').length === 1")
+	p.until(hasText + "('1 message with “order=70500”. The whole queue was searched') && " +
+		"document.querySelectorAll('.messages tbody tr').length === 1")
 	search("CARD declined")
-	p.until(hasText + "('50 messages with')")
+	p.until(hasText + "('messages with “CARD declined” so far') && document.querySelectorAll('.messages a').length === 50")
 	p.click("Continue")
 	p.until(hasText + "('100 messages with')")
 	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](
@@ -414,9 +420,62 @@ func messagesAreFound(p *tab) {
 	search("order=70500")
 	p.until(hasText + "('with “order=70500”, sent since')")
 	search("01000000-0000-0000-0000-000000000000")
-	p.until(hasText + "('History') && " + hasText + "('a delete was refused')")
-	// All queues of the fake have this life, and the dead-letter queue is the last one.
-	p.until(`document.querySelector('a[href="/console/queues/000000000000/orders-dead/0-1"]')`)
+	p.until(hasText + "('1 message with “01000000-') && " + hasText + "('The whole queue was searched')")
+	p.do("document.querySelector('[role=status] a').click()")
+	p.until(hasText + "('SenderId') && " + hasText + "('a delete was refused')")
+	p.until("location.pathname.endsWith('/" + first + "')")
+
+	p.open("queues/000000000000/payments.fifo", "document.querySelector('.groups a')") // it knows no ID
+	p.do("document.querySelector('.groups a').click()")
+	p.until(hasText + "('SenderId') && location.pathname.endsWith('/" + first + "')")
+
+	p.open("queues/000000000000/orders/ffffffff-0000-0000-0000-000000000000", hasText+"('the message is not in orders')")
+	// All queues of the fake have the same life, and the dead-letter queue is the last one.
+	p.until(`document.querySelector('a[href*="/orders-dead/ffffffff-"]')`)
+}
+
+// A search that takes long shows how far it is, and asks for no further page after it is stopped.
+func longSearchIsStopped(p *tab) {
+	const last = "bc020000-0000-0000-0000-000000000000"
+	for _, start := range []func(){
+		func() { p.open("queues/000000000000/orders/0.7."+last, "true") },
+		func() {
+			p.open("queues/000000000000/orders", "document.querySelector('.messages')")
+			p.do("{ const i = document.querySelector('[name=text]'); i.value = 'order=70709'; i.form.requestSubmit(); }")
+		},
+	} {
+		gate := make(chan struct{})
+		p.fake.mu.Lock()
+		p.fake.scanGate = gate
+		p.fake.mu.Unlock()
+		start()
+		p.until("document.querySelector('main progress')?.value === 150")
+		p.click("Stop")
+		close(gate)
+		p.until("!document.querySelector('main progress') && " + hasText + "('150 of about')")
+		p.click("Continue")
+		p.until(hasText + "('70709,')")
+	}
+}
+
+// All dead letters with a value get another one, also those beyond the sample. In a FIFO queue, none overtakes a
+// message of its group that cannot move.
+func allDeadLettersGetAnotherValue(p *tab) {
+	dead := p.fake.queues["orders-dead"]
+	dead.record.FIFO, dead.messages = true, fakeMessages("orders-dead", 700, time.Now())
+	for i := range dead.messages {
+		dead.messages[i].Body, dead.messages[i].Group = []byte(`{"currency":"CHF"}`), fmt.Sprint(i%100)
+		if i%100 == 3 {
+			dead.messages[i].SourceARN = p.fake.arn("gone")
+		}
+	}
+	p.open("dead-letters/000000000000/orders-dead", hasText+"('all the latest 500')")
+	p.do("[...document.querySelectorAll('.traits li')].find((li) => /currency/.test(li.innerText)).children[2].click()")
+	p.until("document.activeElement.name === 'value'")
+	p.do("document.querySelector('[name=most][value=all]').click(); document.activeElement.form.value.value = 'EUR'")
+	p.do("document.querySelector('dialog .main').click()")
+	p.until(hasText + "('693 messages sent back. 1 message stays here: gone does not exist. 6 messages stay here: an " +
+		"earlier message of its group')")
 }
 
 func messagesStayText(p *tab) {
@@ -424,7 +483,7 @@ func messagesStayText(p *tab) {
 	p.fake.queues["orders"].record.Tags["owner"] = "Ada\u202eeulb"
 	p.fake.mu.Unlock()
 	p.open("queues/000000000000/orders", hasText+`('Ada\\u202eeulb')`) // nothing turns the text behind it
-	for _, path := range []string{"queues/000000000000/orders", "queues/000000000000/orders/0-4",
+	for _, path := range []string{"queues/000000000000/orders", "queues/000000000000/orders/" + fourth,
 		"dead-letters/000000000000/orders-dead"} {
 		p.open(path, hasText+`('card declined') || `+hasText+`('<script>document.title = "owned"')`)
 		found, err := chromedp.Run(p.ctx,
@@ -497,7 +556,7 @@ func keyboardIsEnoughForTheRest(p *tab) {
 	enter("Resume")
 	p.until("!document.querySelector('dialog') && !" + hasText + "('Consumers get no messages')")
 
-	p.open("queues/000000000000/orders/0-5", hasText+"('SenderId')")
+	p.open("queues/000000000000/orders/"+fifth, hasText+"('SenderId')")
 	enter("Delete…")
 	enter("Delete it")
 	p.until("!document.querySelector('dialog')")
@@ -521,7 +580,7 @@ func keyboardIsEnoughForTheRest(p *tab) {
 	defer p.fake.mu.Unlock()
 	require.Contains(p, string(p.fake.last), `"MaxNumberOfMessagesPerSecond":5`)
 	require.Equal(p, []string{
-		"SetQueueAttributes", "SetQueueAttributes", "SetQueueAttributes", "DeleteMessage", "DeleteQueue",
+		"SetQueueAttributes", "SetQueueAttributes", "SetQueueAttributes", "delete", "DeleteQueue",
 		"StartMessageMoveTask", "CancelMessageMoveTask",
 	}, p.fake.actions)
 }
@@ -700,9 +759,9 @@ func queueBehind(p *tab) {
 	p.until("document.querySelector('h1').textContent === 'emails'")
 }
 
-// A copy has the attributes of its message, and an id that the queue has not seen. Otherwise it would be dropped, and
-// the message lost.
-func sentBackUnchanged(p *tab) {
+// An edited copy has the attributes of its message, and an id that the queue has not seen. Otherwise it would be
+// dropped, and the message lost.
+func editKeepsAttributes(p *tab) {
 	p.fake.mu.Lock()
 	m := &p.fake.queues["orders-dead"].messages[0]
 	m.Group, m.DedupID = "g", "seen"
@@ -716,14 +775,15 @@ func sentBackUnchanged(p *tab) {
 	require.NoError(p,
 		chromedp.Do(p.ctx,
 			chromedp.Evaluate[chromedp.Void](
-				`document.querySelector('.cause li a[href$="/0-1"]').parentElement.querySelector('input').click()`,
+				`document.querySelector('.cause li a[href*="/0.1."]').parentElement.querySelector('input').click()`,
 			)))
 	require.NoError(p,
 		chromedp.Do(p.ctx,
 			chromedp.Evaluate[chromedp.Void](
 				`[...document.querySelectorAll('button')].find((b) => b.textContent.includes('selected')).click()`,
 			)))
-	p.until("document.querySelector('dialog input[name=to]')")
+	p.until("document.querySelector('dialog textarea')")
+	p.do("document.querySelector('dialog textarea').value += ' '")
 	require.NoError(p,
 		chromedp.Do(p.ctx,
 			chromedp.Evaluate[chromedp.Void](
@@ -732,7 +792,7 @@ func sentBackUnchanged(p *tab) {
 	p.until(hasText + "('1 message sent back')")
 	p.fake.mu.Lock()
 	defer p.fake.mu.Unlock()
-	require.Equal(p, []string{"SendMessage", "DeleteMessage"}, p.fake.actions)
+	require.Equal(p, []string{"SendMessage", "delete"}, p.fake.actions)
 	var sent struct {
 		MessageGroupId, MessageDeduplicationId string //nolint:revive // names of SQS
 		MessageAttributes                      json.RawMessage
@@ -754,7 +814,7 @@ func sentAgain(p *tab) {
 			Value: []byte("1.5")}, {Name: "bytes", DataType: "Binary.png", Value: []byte("abc")},
 	}
 	p.fake.mu.Unlock()
-	p.open("queues/000000000000/orders/0-1", hasText+"('Binary.png')")
+	p.open("queues/000000000000/orders/"+first, hasText+"('Binary.png')")
 	require.NoError(p, chromedp.Do(p.ctx,
 		chromedp.Evaluate[chromedp.Void]("navigator.clipboard.writeText = async (text) => { window.copied = text; }")))
 	p.click("Copy as aws")
@@ -809,7 +869,7 @@ func editsOnlyWhatIsTyped(p *tab) {
 		require.NoError(p, json.Unmarshal(p.fake.last, &request))
 		return request.MessageBody, request.MessageAttributes["segment"].StringValue
 	}
-	p.open("queues/000000000000/orders/0-1", hasText+"('SenderId')")
+	p.open("queues/000000000000/orders/"+first, hasText+"('SenderId')")
 	p.click("Edit and resend")
 	p.until("document.querySelector('dialog .typed textarea')")
 	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](`(() => {
@@ -822,7 +882,7 @@ func editsOnlyWhatIsTyped(p *tab) {
 	require.Equal(p, text, strings.Replace(body, "X", "", 1))
 	require.Equal(p, "X"+text, attribute)
 
-	p.open("queues/000000000000/orders-dead/0-1", hasText+"('SenderId')")
+	p.open("queues/000000000000/orders-dead/"+first, hasText+"('SenderId')")
 	p.click("Edit and send back…")
 	p.until("document.querySelector('dialog textarea')")
 	focus := chromedp.Evaluate[chromedp.Void]("document.querySelector('dialog textarea').focus()")
@@ -898,7 +958,7 @@ func userWithFewRights(p *tab) {
 		p.console.looks.forget()
 	}
 	permit("GetQueueAttributes", "ReceiveMessage")
-	p.open("queues/"+fakeAccount+"/orders/0-1", hasText+"('SenderId')")
+	p.open("queues/"+fakeAccount+"/orders/"+first, hasText+"('SenderId')")
 	p.hasOnlyButtonsThatRead()
 	permit("GetQueueAttributes", "SetQueueAttributes")
 	p.open("queues/"+fakeAccount+"/orders", hasText+"('Pause…') && !"+hasText+"('Purge…')")
@@ -925,8 +985,9 @@ func readOnlyLogin(p *tab) {
 	_, hash, _ := strings.Cut(Link([]byte("secret"), p.url, "alice", true, time.Now(), p.console.host.Random), "#")
 	for _, page := range [][2]string{
 		{"#" + hash, "All is well"}, {"queues", "Recently deleted"}, {"queues/ACCOUNT/orders", "card declined"},
-		{"queues/ACCOUNT/orders-dead", "card declined"}, {"queues/ACCOUNT/orders/0-1", "SenderId"},
-		{"queues/ACCOUNT/orders-dead/0-1", "SenderId"}, {"topics", "payments.fifo"}, {"topics/ACCOUNT/orders", "invoices"},
+		{"queues/ACCOUNT/orders-dead", "card declined"}, {"queues/ACCOUNT/orders/" + first, "SenderId"},
+		{"queues/ACCOUNT/orders-dead/" + first, "SenderId"}, {"topics", "payments.fifo"},
+		{"topics/ACCOUNT/orders", "invoices"},
 		{"dead-letters", "0 of about 0 moved"}, {"dead-letters/ACCOUNT/orders-dead", "card declined"},
 		{"hosts", "backend-3"}, {"activity", "TagQueue"},
 	} {
@@ -1120,13 +1181,14 @@ func noMoveWithoutALeader(p *tab) {
 	orders := p.fake.queues["orders"]
 	orders.messages[0].Receive = 1
 	p.fake.mu.Unlock()
-	p.open(page+"/0-1", button)
+	p.open(page+"/"+first, button)
 	p.fake.mu.Lock()
 	orders.record.Attributes.Replication = "leaderless"
 	p.fake.mu.Unlock()
 	p.console.looks.mu.Lock()
 	clear(p.console.looks.all) // the page asks only once, because the replication of a real queue cannot change
 	p.console.looks.mu.Unlock()
-	p.open(page+"/0-1", "[...document.querySelectorAll('button:enabled')].some((b) => /aws command/.test(b.textContent))")
+	p.open(page+"/"+first,
+		"[...document.querySelectorAll('button:enabled')].some((b) => /aws command/.test(b.textContent))")
 	p.until("!" + button)
 }

@@ -14,6 +14,8 @@ import (
 
 	"chasqui/frontend"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/console/page"
 	"chasqui/frontend/services/sns"
 	"chasqui/frontend/webpage"
@@ -223,6 +225,8 @@ func explain(err error) *refusal {
 	switch {
 	case errors.As(err, &known):
 		return known
+	case errors.As(err, new(peek.Refusal)):
+		return &refusal{http.StatusBadRequest, "BadRequest", "The messages cannot be listed: " + err.Error() + "."}
 	case errors.Is(err, metadata.ErrNoSuchQueue):
 		return &refusal{http.StatusNotFound, "QueueDoesNotExist", "The queue does not exist. It may have been deleted."}
 	case errors.Is(err, metadata.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
@@ -273,7 +277,7 @@ var actions = map[string]bool{
 	"CreateQueue": false, "SetQueueAttributes": false, "TagQueue": false, "UntagQueue": false, "SendMessage": false,
 	"DeleteMessage": false, "StartMessageMoveTask": false, "CancelMessageMoveTask": false, "PurgeQueue": true,
 	"DeleteQueue": true, "CreateTopic": false, "Subscribe": false, "Unsubscribe": false, "Publish": false,
-	"SetSubscriptionAttributes": false, "DeleteTopic": true, "DeadLetterMessage": false,
+	"SetSubscriptionAttributes": false, "DeleteTopic": true, protocol.TakeAction: false,
 }
 
 // serveAction executes an action of a user.

@@ -249,7 +249,7 @@ func TestUsersSeeWhatPoliciesAllow(t *testing.T) {
 	require.NotContains(t, seen.Body.String(), "carol", "the audit trail is for the account itself")
 	for name := range resources {
 		if name != "me" && name != "queues" && name != "queue" {
-			require.Equal(t, http.StatusForbidden, b.get(name+"?name=orders&id=1&partition=0&seq=1").Code, name)
+			require.Equal(t, http.StatusForbidden, b.get(name+"?name=orders&id=1").Code, name)
 		}
 		if name != "me" && name != "queues" {
 			require.Equal(t, http.StatusForbidden, b.get(name+"?name=thumbnails&id=1").Code, name)
@@ -287,12 +287,14 @@ func TestMessagesAreSavedAsAFile(t *testing.T) {
 	saved := lines("file?name=orders")
 	require.Len(t, saved, len(all))
 	require.Equal(t, all[0].Body, []byte(saved[0].Body))
+	require.Empty(t, saved[0].ReceiptHandle)
 	since := fmt.Sprintf("since=%d", middle)
 	require.Len(t, lines("file?name=orders&"+since), wanted)
 	require.Greater(t, len(all), wanted)
 	require.Less(t, len(lines("file?name=orders&text=order%3D70500&")), 2)
 	var found struct{ Messages []messageView }
-	require.NoError(t, json.Unmarshal(b.get("found?name=orders&"+since).Body.Bytes(), &found))
+	require.NoError(t, json.Unmarshal(b.get("messages?name=orders&most=1000&"+since+"&after=300").Body.Bytes(), &found))
+	require.NotEmpty(t, found.Messages)
 	for _, m := range found.Messages {
 		require.GreaterOrEqual(t, m.Sent, middle)
 	}
@@ -303,34 +305,6 @@ func TestMessagesAreSavedAsAFile(t *testing.T) {
 	b.console.config.Open, b.console.Keys = false, keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}
 	b.cookie = &http.Cookie{Name: cookieName, Value: b.console.cookieOf(&session{principal: owner})}
 	require.Equal(t, http.StatusForbidden, b.get("file?name=orders").Code)
-}
-
-func TestPagesGoOnWithTheBacklogOnTheDisks(t *testing.T) {
-	for _, open := range []int{0, 3} {
-		f := newFake(time.Now)
-		f.queues["orders"].messages = f.queues["orders"].messages[:7]
-		for i := open; i < 7; i++ {
-			f.queues["orders"].messages[i].Seq |= queue.SpilledBit
-		}
-		b := &browser{t: t, console: newConsole(t, f, Config{Open: true})}
-		for _, resource := range []string{"messages", "found"} {
-			var all []messageView
-			for after, more := "", true; more; more = after != "" {
-				var page struct {
-					Messages []messageView
-					Next     string
-				}
-				require.NoError(t, json.Unmarshal(b.get(resource+"?name=orders&most=2&after="+after).Body.Bytes(), &page))
-				all, after = append(all, page.Messages...), page.Next
-			}
-			require.Len(t, all, 7, resource)
-			last := "message?name=orders&partition=0&seq=" + all[6].Seq
-			require.Contains(t, b.get(last).Body.String(), `"gone":false`)
-			require.Contains(t, b.get(last+"&id="+all[5].ID).Body.String(), `"gone":true`)
-		}
-		require.Equal(t, 7, strings.Count(b.get("file?name=orders").Body.String(), "\n"))
-		require.Contains(t, b.get("causes?name=orders").Body.String(), "70010")
-	}
 }
 
 func TestALoginHoldsAtEveryFrontend(t *testing.T) {
@@ -563,8 +537,8 @@ func TestDeadLettersHideNoQueueThatWaits(t *testing.T) {
 func TestFewAnswersAreKept(t *testing.T) {
 	b := &browser{t: t, console: newConsole(t, newFake(time.Now), Config{Open: true})}
 	kept := &b.console.looks
-	for _, path := range []string{"messages?name=orders", "causes?name=orders-dead", "changed?name=orders-dead",
-		"found?name=orders", "message?name=orders&partition=0&seq=5"} {
+	for _, path := range []string{"messages?name=orders", "causes?name=orders-dead",
+		"message?name=orders&address=" + peek.Address{Seq: 5}.String()} {
 		require.Equal(t, http.StatusOK, b.get(path).Code)
 		require.Empty(t, kept.all, "bodies of messages")
 	}
@@ -589,13 +563,14 @@ func TestTheFirstQueueIsShown(t *testing.T) {
 // What died last night is not hidden behind what died last week.
 func TestTheLatestDeadLettersAreCompared(t *testing.T) {
 	b := &browser{t: t, console: newConsole(t, newFake(time.Now), Config{Open: true})}
-	for name, want := range map[string][]any{"orders": {"201", "700", true}, "orders-dead": {"1", "37", false}} {
+	for name, want := range map[string][]any{"orders": {700, 201, true}, "orders-dead": {37, 1, false}} {
 		var answer struct {
-			Messages []struct{ Seq string }
+			Messages []messageView
 			More     bool
 		}
 		require.NoError(t, json.Unmarshal(b.get("causes?name="+name).Body.Bytes(), &answer))
-		require.Equal(t, want, []any{answer.Messages[0].Seq, answer.Messages[len(answer.Messages)-1].Seq, answer.More})
+		first, last := answer.Messages[0].Address, answer.Messages[len(answer.Messages)-1].Address
+		require.Equal(t, want, []any{int(first.Seq), int(last.Seq), answer.More})
 	}
 }
 

@@ -48,6 +48,9 @@ type fake struct {
 	served  metadata.Served                 // of each frontend
 	felt    health.Problem                  // of clients, if it has a code
 	stuck   queue.Message                   // the message that was received most often
+	// scanGate, unless it is nil, lets a search continue after its first page. unreadable makes all pages incomplete.
+	scanGate   chan struct{}
+	unreadable bool
 	// asked counts the requests of each kind, and actions has the names of those that change something.
 	asked   map[string]int
 	actions []string
@@ -173,7 +176,8 @@ func (f *fake) counts(q *fakeQueue) partitions.QueueStats {
 	}
 	c.Visible -= c.InFlight
 	if q.task != nil {
-		c.TaskMs, c.TaskRuns = f.began.UnixMilli(), q.task["Status"] == "RUNNING"
+		started, _ := q.task["StartedTimestamp"].(int64)
+		c.TaskMs, c.TaskRuns = max(started, f.began.UnixMilli()), q.task["Status"] == "RUNNING"
 	}
 	if q.perSecond > 0 {
 		c.Visible += int(q.perSecond * (1 + math.Sin(seconds/19)))
@@ -360,33 +364,6 @@ func (f *fake) Groups(_ context.Context, record *catalog.Queue,
 	return found[:min(len(found), most)], 8_000_000, nil
 }
 
-// Peek implements Messages.
-func (f *fake) Peek(_ context.Context, record *catalog.Queue, after map[int]uint64,
-	most int) ([]frontend.Peeked, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.ask("peek")
-	var list []frontend.Peeked
-	if all := f.queues[record.Name].messages; after[0] == queue.Latest && len(all) > 0 {
-		return all[len(all)-1:], nil
-	}
-	for _, m := range f.queues[record.Name].messages {
-		if m.Seq > after[0] && queue.IsSpilled(m.Seq) == queue.IsSpilled(after[0]) && len(list) < most {
-			list = append(list, m)
-		}
-	}
-	return list, nil
-}
-
-// PeekOne implements Messages.
-func (f *fake) PeekOne(ctx context.Context, record *catalog.Queue, _ int, seq uint64) (frontend.Peeked, bool, error) {
-	found, err := f.Peek(ctx, record, map[int]uint64{0: seq - 1}, 1)
-	if err != nil || len(found) == 0 || found[0].Seq != seq {
-		return frontend.Peeked{}, false, err
-	}
-	return found[0], true, nil
-}
-
 // History implements Lives.
 func (f *fake) History(context.Context, uint16, queue.PartitionID, [16]byte) ([]history.Event, error) {
 	f.mu.Lock()
@@ -567,6 +544,9 @@ func (f *fake) Visit(_ *http.Request, v *frontend.Visitor, name string, body []b
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ask(name)
+	if name == protocol.TakeAction {
+		return f.take(body)
+	}
 	if _, ok := protocol.ActionNamed(name); !ok {
 		return f.visitTopic(name, body)
 	}

@@ -1,11 +1,22 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"time"
 
 	"chasqui/frontend"
+	"chasqui/frontend/peek"
+	"chasqui/metadata/catalog"
 )
+
+// pageWriteTimeout is how long a browser may take for about 1 MiB of a file.
+const pageWriteTimeout = time.Minute
+
+var errUnreadable = &refusal{http.StatusServiceUnavailable, "Unreadable",
+	"The file would be incomplete, because no reachable host can read some of the messages."}
 
 // serveFile sends the messages of a queue, or those that a search would find, as a file with a JSON object a line. It
 // has the form that "chasqui msg send --exported" takes. Like every look, it changes nothing.
@@ -29,32 +40,55 @@ func (c *Console) serveFile(w http.ResponseWriter, r *http.Request) {
 		c.refuse(w, err)
 		return
 	}
-	wanted, err := filterOf(q)
+	scan, err := scanOf(q)
 	if err != nil {
 		c.refuse(w, err)
 		return
 	}
+	scan.Limit = peek.ScanMax
+	page, err := c.pageOfFile(r.Context(), record, scan)
+	if err != nil {
+		c.refuse(w, err)
+		return
+	}
+
 	c.noteLook(q, record)
 	w.Header().Set("Content-Type", "application/jsonl")
 	// a name of a queue needs no escapes
 	w.Header().Set("Content-Disposition", `attachment; filename="`+record.Name+`.jsonl"`)
-	lines, after := json.NewEncoder(w), map[int]uint64{}
-	for older := true; older || frontend.AdvanceToSpilled(record, after); {
-		some, err := c.Messages.Peek(r.Context(), record, after, sampledMessages)
-		if err != nil {
+	for c.writeLines(w, page.Messages) == nil && !page.Done { // an error means that the browser is gone
+		scan.Cursor = page.Cursor
+		if page, err = c.pageOfFile(r.Context(), record, scan); err != nil {
+			c.host.Log.Warn("a download of messages has ended early", "queue", record.Name, "error", err)
 			panic(http.ErrAbortHandler) // so that the browser does not take a part for the whole
 		}
-		older = false // than the request, so that the file ends although messages are sent meanwhile
-		for i := range some {
-			m := &some[i]
-			after[m.Partition] = m.Seq
-			if m.SentMs > q.now.UnixMilli() {
-				continue
-			}
-			older = true
-			if !m.Locked && wanted(m) && lines.Encode(frontend.OperatorView(m)) != nil {
-				return // the browser is gone
+	}
+}
+
+func (c *Console) pageOfFile(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*frontend.ScanPage, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	page, err := c.searchPage(ctx, record, scan)
+	if err == nil && page.Incomplete {
+		return nil, errUnreadable
+	}
+	return page, err
+}
+
+// writeLines sends messages at once, so that the browser shows a download although a search has found little yet.
+func (c *Console) writeLines(w http.ResponseWriter, messages []frontend.Peeked) error {
+	control, lines := http.NewResponseController(w), json.NewEncoder(w)
+	err := control.SetWriteDeadline(c.host.Clock.Now().Add(pageWriteTimeout))
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return err
+	}
+	for i := range messages {
+		if m := &messages[i]; !m.Locked {
+			m.ReceiptHandle = "" // with which a user could delete the message without a record in the audit trail
+			if err := lines.Encode(frontend.OperatorView(m)); err != nil {
+				return err
 			}
 		}
 	}
+	return control.Flush()
 }

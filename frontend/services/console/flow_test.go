@@ -197,7 +197,7 @@ func TestAFullQueueIsMarked(t *testing.T) {
 // addDeferred adds a delayed message and a schedule to the queue invoices.
 func (f *fake) addDeferred() {
 	for i, rule := range []string{"", "nightly\nUTC 0 3 * * *"} {
-		m := fakeMessage(queue.BeforeDeferred+100+uint64(i), "later", f.began)
+		m := fakeMessage(100+uint64(i), "later", f.began)
 		m.State, m.Schedule, m.VisibleAtMs = queue.StateDelayed, rule, f.began.Add(5*time.Hour).UnixMilli()
 		f.queues["invoices"].messages = append(f.queues["invoices"].messages, m)
 	}
@@ -206,8 +206,8 @@ func (f *fake) addDeferred() {
 func TestMessagesAreFoundByState(t *testing.T) {
 	f := newFake(time.Now)
 	f.addDeferred()
-	for state, want := range map[string]int{"visible": 4, "inFlight": 0, "delayed": 1, "schedule": 1, "": 6} {
-		require.Len(t, seenBy(t, f, "operator", "found?name=invoices&state="+state).Messages, want, state)
+	for state, want := range map[string]int{"visible": 4, "in+flight": 0, "delayed": 1, "schedule": 1, "": 6} {
+		require.Len(t, seenBy(t, f, "operator", "messages?name=invoices&state="+state).Messages, want, state)
 	}
 }
 

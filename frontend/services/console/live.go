@@ -71,9 +71,7 @@ var resources = map[string]*resource{
 	"topic":    {look: (*Console).topic, parameters: []string{"name"}},
 	"life":     {look: (*Console).life, parameters: []string{"name", "id"}},
 	"fates":    {look: (*Console).fates, parameters: []string{"name", "ids", "since"}},
-	"found":    {look: (*Console).found, unshared: true, right: "ReceiveMessage"},
 	"causes":   {look: (*Console).causes, unshared: true},
-	"changed":  {look: (*Console).changed, unshared: true},
 	"messages": {look: (*Console).messages, unshared: true, right: "ReceiveMessage"},
 	"message":  {look: (*Console).message, unshared: true, right: "ReceiveMessage"},
 }

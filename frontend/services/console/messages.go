@@ -2,48 +2,33 @@ package console
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strconv"
+	"net/http"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
-	"chasqui/backend/history"
 	"chasqui/backend/queue"
 	"chasqui/frontend"
+	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
-const (
-	// listedMax is how many messages a page shows more at a time.
-	listedMax = 50
-	// previewBytes is how much of a body a list has.
-	previewBytes = 300
-)
+// previewBytes is how much of a body a list has.
+const previewBytes = 300
 
 // Messages looks at messages without receiving them. *frontend.Server does.
 type Messages interface {
-	Peek(ctx context.Context, record *catalog.Queue, after map[int]uint64, most int) ([]frontend.Peeked, error)
-	PeekOne(ctx context.Context, record *catalog.Queue, partition int,
-		seq uint64) (message frontend.Peeked, ok bool, err error)
+	Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*frontend.ScanPage, error)
 }
 
-// Lives knows what happened to messages. *backend.Client does.
-type Lives interface {
-	History(ctx context.Context, slot uint16, id queue.PartitionID, message [16]byte) ([]history.Event, error)
-}
-
-// messageView is a message. Numbers of JavaScript are too small for Seq.
+// messageView is a message.
 type messageView struct {
 	ID         string                   `json:"id"`
-	Partition  int                      `json:"partition"`
-	Seq        string                   `json:"seq"`
-	Handle     string                   `json:"handle"`
-	State      string                   `json:"state"`
+	Address    peek.Address             `json:"address"`
+	State      peek.State               `json:"state"`
+	Arrived    int64                    `json:"arrived"`
 	Sent       int64                    `json:"sent"`
 	VisibleAt  int64                    `json:"visibleAt"`
 	Receives   uint32                   `json:"receives"`
@@ -54,8 +39,9 @@ type messageView struct {
 	Locked     bool                     `json:"locked"`
 	Attributes map[string]attributeView `json:"attributes"`
 	System     map[string]string        `json:"system"`
-	// Schedule is for a message that is sent again and again.
+	// Schedule is for a message that is sent again and again, and Handle is the receipt handle that ends it.
 	Schedule string `json:"schedule"`
+	Handle   string `json:"handle"`
 	// Source is the queue that a dead letter came from, words about its subscription, or "".
 	Source string `json:"source"`
 }
@@ -68,27 +54,16 @@ type attributeView struct {
 	BinaryValue []byte `json:",omitempty"`
 }
 
-// states are the words of the pages.
-var states = map[queue.MessageState]string{queue.StateVisible: "visible", queue.StateInFlight: "inFlight",
-	queue.StateDelayed: "delayed", queue.StateMoving: "moving"}
-
-// stateSchedule is the state of a schedule, which its queue keeps as a delayed message.
-const stateSchedule = "schedule"
-
-func stateOf(m *frontend.Peeked) string {
-	if m.Schedule != "" {
-		return stateSchedule
-	}
-	return states[m.State]
-}
-
 func viewOf(m *frontend.Peeked) messageView {
 	view := messageView{
-		ID: protocol.MessageID(m.MessageID).String(), Partition: m.Partition, Seq: strconv.FormatUint(m.Seq, 10),
-		Handle: m.ReceiptHandle, State: stateOf(m), Sent: m.SentMs, VisibleAt: m.VisibleAtMs,
+		ID: protocol.MessageID(m.MessageID).String(), Address: m.Address(), State: peek.State(m.State.String()),
+		Arrived: m.ArrivedMs, Sent: m.SentMs, VisibleAt: m.VisibleAtMs,
 		Receives: m.Receive + m.EarlierReceives, Group: m.Group, Dedup: m.DedupID, Size: len(m.Body), Body: string(m.Body),
 		Locked: m.Locked, Attributes: map[string]attributeView{}, System: map[string]string{},
 		Schedule: frontend.FormatSchedule(m.Schedule),
+	}
+	if m.Schedule != "" {
+		view.State, view.Handle = peek.Scheduled, m.ReceiptHandle
 	}
 	if from, ok := queue.OriginOf(m.SourceARN, m.SenderID); ok {
 		view.Source = frontend.OriginName(from)
@@ -106,47 +81,11 @@ func viewOf(m *frontend.Peeked) messageView {
 	return view
 }
 
-// messages lists messages of a queue, about the oldest first. after is where an earlier list ended.
-func (c *Console) messages(q *pageRequest) (any, error) {
-	record, err := c.recordOf(q)
-	if err != nil {
-		return nil, err
-	}
-	after, err := readPlaces(q.text("after"))
-	if err != nil {
-		return nil, err
-	}
-	most, err := strconv.Atoi(q.text("most"))
-	if err != nil || most < 1 || most > listedMax {
-		most = listedMax
-	}
-	found, err := c.peekAll(q.r.Context(), record, after, most)
-	if err != nil {
-		return nil, err
-	}
-	c.noteLook(q, record)
-	list, next := []messageView{}, ""
-	for i := range found {
-		view := viewOf(&found[i])
-		view.Body = preview(view.Body)
-		list = append(list, view)
-		after[found[i].Partition] = found[i].Seq
-	}
-	if len(found) > 0 { // a list may also end because its messages are large
-		next = writePlaces(after)
-	}
-	return map[string]any{"now": q.now.UnixMilli(), "messages": list, "next": next}, nil
-}
-
-// peekAll is Messages.Peek that goes on with the backlog on the disks after the last other message. It then changes
-// after.
-func (c *Console) peekAll(ctx context.Context, record *catalog.Queue, after map[int]uint64,
-	most int) ([]frontend.Peeked, error) {
-	found, err := c.Messages.Peek(ctx, record, after, most)
-	if err == nil && len(found) == 0 && frontend.AdvanceToSpilled(record, after) {
-		return c.Messages.Peek(ctx, record, after, most)
-	}
-	return found, err
+// previewOf returns a message for a list.
+func previewOf(m *frontend.Peeked) messageView {
+	view := viewOf(m)
+	view.Body, view.Attributes, view.System = preview(view.Body), nil, nil
+	return view
 }
 
 // noteLook logs whose messages an operator looks at, once for each queue that he turns to. Others see only what is
@@ -196,107 +135,69 @@ func preview(body string) string {
 	return body[:end]
 }
 
-// writePlaces returns the last sequence number of each partition as a text, such as "0-17,3-4".
-func writePlaces(after map[int]uint64) string {
-	var places []string
-	for _, partition := range slices.Sorted(maps.Keys(after)) {
-		places = append(places, fmt.Sprintf("%d-%d", partition, after[partition]))
-	}
-	return strings.Join(places, ",")
-}
-
-func readPlaces(text string) (map[int]uint64, error) {
-	after := map[int]uint64{}
-	if text == "" {
-		return after, nil
-	}
-	for place := range strings.SplitSeq(text, ",") {
-		first, second, _ := strings.Cut(place, "-")
-		partition, err := strconv.ParseUint(first, 10, 16)
-		seq, err2 := strconv.ParseUint(second, 10, 64)
-		if err != nil || err2 != nil {
-			return nil, errNoMessage
-		}
-		after[int(partition)] = seq
-	}
-	return after, nil
-}
-
 // recordOf returns the queue that a question is about. Customers get only their own.
 func (c *Console) recordOf(q *pageRequest) (*catalog.Queue, error) {
 	return c.Records.Queue(q.r.Context(), c.visitorOf(q).Account, q.text("name"))
 }
 
-// lifeView is a moment in the life of a message.
-type lifeView struct {
-	Number  int    `json:"number"`
-	At      int64  `json:"at"`
-	Kind    string `json:"kind"`
-	Text    string `json:"text"`
-	Request string `json:"request"`
-	// Queue is the name of the queue in which it was, unless that is known.
-	Queue string `json:"queue"`
-}
-
-// message shows one message with its life.
+// message shows the message at an address, with its life in the queue. An address without an ID names any message.
 func (c *Console) message(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
 	}
-	places, err := readPlaces(q.text("partition") + "-" + q.text("seq"))
+	var address peek.Address
+	if address.UnmarshalText([]byte(q.text("address"))) != nil || address.Seq == 0 {
+		return nil, errNoMessage
+	}
+	view := struct {
+		messageView
+		Now   int64        `json:"now"`
+		Asked peek.Address `json:"asked"`
+		// Gone says that the address has no message, and Left that the message's life confirms that it has left the queue.
+		Gone bool       `json:"gone"`
+		Left bool       `json:"left"`
+		Life []lifeView `json:"life"`
+	}{Now: q.now.UnixMilli(), Asked: address, Gone: true}
+	if address.Partition >= len(record.Slots) { // of an earlier queue with this name
+		return view, nil
+	}
+
+	scan := peek.Scan{Filter: peek.Filter{Address: address}, Limit: 1, Brief: q.text("brief") != ""}
+	found, err := c.firstMessages(q.r.Context(), record, scan)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found.Messages) > 0:
+		c.noteLook(q, record)
+		view.messageView, view.Gone = viewOf(&found.Messages[0]), false
+		address = found.Messages[0].Address()
+	case found.Incomplete:
+		return nil, &refusal{http.StatusServiceUnavailable, "Unreadable", "No reachable host can read this message."}
+	}
+	if address.Partition >= len(record.Slots) { // the queue has just grown
+		return view, nil
+	}
+
+	partition := queue.PartitionID{Queue: record.ID, Partition: uint16(address.Partition)}
+	events, err := c.Lives.History(q.r.Context(), record.Slots[address.Partition], partition, address.ID)
 	if err != nil {
 		return nil, err
 	}
-	brief := q.text("brief") != "" // without what never changes and may be large
-	view := struct {
-		messageView
-		Now  int64      `json:"now"`
-		Gone bool       `json:"gone"`
-		Life []lifeView `json:"life"`
-	}{Now: q.now.UnixMilli(), Gone: true, Life: []lifeView{}}
-	for partition, seq := range places {
-		found, ok, err := c.Messages.PeekOne(q.r.Context(), record, partition, seq)
-		if err != nil {
-			return view, err
-		}
-		if id, err := messageIDIn(q.text("id")); err == nil && id != found.MessageID {
-			ok = false // a place in the backlog is used again
-		}
-		if ok {
-			c.noteLook(q, record)
-			view.messageView, view.Gone = viewOf(&found), false
-			if brief {
-				view.Body, view.Attributes, view.System = "", nil, nil
-			}
-		} else if found.MessageID, err = messageIDIn(q.text("id")); err != nil {
-			return view, nil // only a page that has shown the message knows its id
-		}
-		events, err := c.Lives.History(q.r.Context(), record.Slots[partition], queue.PartitionID{Queue: record.ID,
-			Partition: uint16(partition)}, found.MessageID)
-		if err != nil {
-			return nil, err
-		}
-		for i := range events {
-			view.Life = append(view.Life, lifeOf(i, &events[i]))
-		}
+	for i := range events {
+		view.Life = append(view.Life, lifeOf(i, &events[i]))
+		view.Left = view.Gone && hasLeft(&events[i])
 	}
 	return view, nil
 }
 
-// lifeOf says in words what happened to a message.
-func lifeOf(number int, e *history.Event) lifeView {
-	view := lifeView{Number: number, At: e.AtMs, Text: e.String()}
-	if e.Request != (queue.RequestID{}) {
-		view.Request = e.Request.String()
+var errNoMessage = &refusal{http.StatusBadRequest, "BadRequest", "The page's URL does not identify a message."}
+
+// messageIDIn reads the ID of a message.
+func messageIDIn(text string) (protocol.MessageID, error) {
+	id, ok := peek.ParseID(text)
+	if !ok {
+		return id, errNoMessage
 	}
-	switch e.Kind {
-	case history.Sent, history.SentAgain, history.Arrived:
-		view.Kind = "sent"
-	case history.Received:
-		view.Kind = "received"
-	case history.DeleteRefused, history.DeadLettered, history.Moved:
-		view.Kind = "moved"
-	}
-	return view
+	return id, nil
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"encoding/json"
-	"fmt"
 	"net"
 	"net/http"
 	"path"
@@ -11,6 +10,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/frontend"
+	"chasqui/frontend/peek"
 	"chasqui/frontend/precondition"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/console/diagnosis"
@@ -100,8 +100,8 @@ type groupView struct {
 	Name     string `json:"name"`
 	Waiting  int    `json:"waiting"`
 	InFlight int    `json:"inFlight"`
-	// Message is the place of the message that the group waits for, as in the address of its page, and Until when it can
-	// be received again. Both are missing for a tenant.
+	// Message is the address of the message that the group waits for, without its ID, and Until when it can be
+	// received again. Both are missing for a tenant.
 	Message  string `json:"message"`
 	Until    int64  `json:"until"`
 	Receives uint32 `json:"receives"`
@@ -122,7 +122,7 @@ func (c *Console) groupsOf(q *pageRequest, record *catalog.Queue) ([]groupView, 
 		view := groupView{Name: g.Group, Waiting: g.Waiting, InFlight: g.InFlight, Until: g.BlockedUntilMs,
 			Receives: g.Receives, Noisy: g.Noisy}
 		if g.Blocker != 0 {
-			view.Message = fmt.Sprintf("%d-%d", g.Partition, g.Blocker)
+			view.Message = peek.Address{Partition: g.Partition, Seq: g.Blocker}.String()
 		}
 		if spentMs > 0 {
 			view.Share = min(1, float64(g.SpentMs)/float64(spentMs))

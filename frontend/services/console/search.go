@@ -2,138 +2,135 @@ package console
 
 import (
 	"context"
-	"errors"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
-	"chasqui/backend/history"
-	"chasqui/backend/partitions"
-	"chasqui/backend/queue"
 	"chasqui/frontend"
 	"chasqui/frontend/fields"
-	"chasqui/metadata"
+	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
-	"chasqui/node"
 )
+
+// All lists of messages are scans (frontend.Server.Scan). A page of a scan takes about a second at most. The browser
+// asks for one after the other, so it can show progress, and a search ends when the browser no longer asks.
 
 const (
-	// foundMax is how many messages one answer finds.
-	foundMax = 50
-	// searchedMax is how many messages one answer reads, and searchPatience about how long it takes. Then the page says
-	// how far the search is.
-	searchedMax    = 10_000
-	searchPatience = time.Second
+	// listedMax is how many messages a page has, unless the browser asks for another number.
+	listedMax = 50
+	// firstBytesMax is about how many bytes of bodies firstMessages returns.
+	firstBytesMax = 8 << 20
 )
 
-// filterOf returns what reports whether a message is one of those that a question wants: those with a text or a field,
-// in a state, and sent since a time.
-func filterOf(q *pageRequest) (func(m *frontend.Peeked) bool, error) {
-	filter, sinceMs := fields.NewFilter(q.text("text")), int64(0)
-	if text := q.text("since"); text != "" {
-		var err error
-		if sinceMs, err = strconv.ParseInt(text, 10, 64); err != nil {
-			return nil, &refusal{http.StatusBadRequest, "BadRequest", "The time must be a Unix timestamp in milliseconds."}
-		}
-	}
-	state, anyText := q.text("state"), q.text("text") == ""
-	if state != "" && state != stateSchedule && !slices.Contains(slices.Collect(maps.Values(states)), state) {
-		return nil, &refusal{http.StatusBadRequest, "BadRequest", "Unknown message state."}
-	}
-	return func(m *frontend.Peeked) bool {
-		return m.SentMs >= sinceMs && (state == "" || state == stateOf(m)) &&
-			(anyText || !m.Locked && filter.Match(contentOf(m)))
-	}, nil
-}
-
-// found searches a queue for messages. after is where an earlier answer ended.
-func (c *Console) found(q *pageRequest) (any, error) {
+// messages returns one page of the messages of a queue that the parameters select. next is the parameter after of the
+// next page, or "" after the last.
+func (c *Console) messages(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
 	}
-	after, err := readPlaces(q.text("after"))
+	scan, err := scanOf(q)
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := filterOf(q)
+	page, err := c.searchPage(q.r.Context(), record, scan)
 	if err != nil {
 		return nil, err
 	}
 	c.noteLook(q, record)
-	peek := c.peekAll
-	if q.text("state") == stateSchedule { // schedules are among the deferred messages, and never in the backlog
-		peek = c.Messages.Peek
-		for partition := range record.Slots {
-			after[partition] = max(after[partition], queue.BeforeDeferred)
+	list, next := []messageView{}, ""
+	for i := range page.Messages {
+		list = append(list, previewOf(&page.Messages[i]))
+	}
+	if !page.Done {
+		next = page.Cursor
+	}
+	return map[string]any{
+		"messages": list, "next": next, "read": page.Examined, "locked": page.Locked, "incomplete": page.Incomplete,
+		"byID": looksForID(&scan),
+	}, nil
+}
+
+// scanOf returns the scan that the parameters of a request describe.
+func scanOf(q *pageRequest) (peek.Scan, error) {
+	scan := peek.Scan{
+		Filter: peek.Filter{Text: q.text("text"), State: peek.State(q.text("state"))},
+		Cursor: q.text("after"), Limit: listedMax, Newest: q.text("newest") != "", Brief: q.text("brief") != "",
+	}
+	if most, err := strconv.Atoi(q.text("most")); err == nil && most > 0 {
+		scan.Limit = min(most, peek.ScanMax)
+	}
+	if id := q.text("id"); id != "" {
+		scan.IDs = []string{id}
+	}
+	if name := q.text("field"); name != "" {
+		scan.Where = &fields.Condition{
+			Field: fields.Field{Name: name, Value: q.text("value")}, Missing: q.text("missing") != "",
 		}
 	}
-	list, read := []messageView{}, 0
-	for len(list) < foundMax && read < searchedMax && node.Since(c.host.Clock, q.now) < searchPatience {
-		some, err := peek(q.r.Context(), record, after, sampledMessages)
+	if text := q.text("since"); text != "" {
+		ms, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return nil, err
+			return scan, &refusal{http.StatusBadRequest, "BadRequest", "The time must be a Unix timestamp in milliseconds."}
 		}
-		if len(some) == 0 {
-			return map[string]any{"now": q.now.UnixMilli(), "messages": list, "next": "", "read": read}, nil
-		}
-		for i := 0; i < len(some) && len(list) < foundMax; i++ {
-			m := &some[i]
-			read++
-			after[m.Partition] = m.Seq
-			if wanted(m) {
-				view := viewOf(m)
-				view.Body = preview(view.Body)
-				list = append(list, view)
-			}
-		}
+		scan.Since = time.UnixMilli(ms)
 	}
-	return map[string]any{"now": q.now.UnixMilli(), "messages": list, "next": writePlaces(after), "read": read}, nil
+	return scan, nil
 }
 
-// registry is what this console knows of queues.
-type registry struct{ *Console }
+// textPass begins the cursors of the second pass of a search for a UUID. It is not in the alphabet of a scan's cursors.
+const textPass = "."
 
-// GetQueue implements partitions.Registry.
-func (r registry) GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	return r.Records.Queue(ctx, account, name)
+// looksForID reports whether a scan is in the first pass of a search for a UUID.
+func looksForID(scan *peek.Scan) bool {
+	_, isID := peek.ParseID(scan.Text)
+	return isID && !strings.HasPrefix(scan.Cursor, textPass)
 }
 
-// ListSources implements partitions.Registry.
-func (r registry) ListSources(
-	ctx context.Context, account, deadLetter, after string, limit int,
-) ([]string, string, error) {
-	return r.Cluster.ListSources(ctx, account, deadLetter, after, limit)
-}
+// searchPage returns a page of a scan. A UUID may be the ID of a message, or an order number in its body. So a search
+// for one has two passes: for the ID, which is fast, and then for the text.
+func (c *Console) searchPage(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*frontend.ScanPage, error) {
+	id, isID := peek.ParseID(scan.Text)
+	if !isID {
+		return c.Messages.Scan(ctx, record, &scan)
+	}
+	if looksForID(&scan) {
+		scan.IDs, scan.Text, scan.Limit = []string{scan.Text}, "", 1
+		page, err := c.Messages.Scan(ctx, record, &scan)
+		if err == nil && (page.Done || len(page.Messages) > 0) {
+			page.Cursor, page.Done = textPass, false
+		}
+		return page, err
+	}
 
-// life tells the life of a message in all its queues, also if it is gone. While it is in one, at says where.
-func (c *Console) life(q *pageRequest) (any, error) {
-	id, err := messageIDIn(q.text("id"))
+	scan.Cursor = strings.TrimPrefix(scan.Cursor, textPass)
+	page, err := c.Messages.Scan(ctx, record, &scan)
 	if err != nil {
 		return nil, err
 	}
-	moments, err := partitions.Timeline(q.r.Context(), registry{c}, c.Lives, c.visitorOf(q).Account, q.text("name"), id)
-	if err != nil && (len(moments) == 0 || errors.Is(err, metadata.ErrNoSuchQueue)) {
-		return nil, err
-	}
-	life := []lifeView{}
-	for i := range moments {
-		view := lifeOf(i, &moments[i].Event)
-		view.Text, view.Queue = moments[i].Text, moments[i].Queue
-		life = append(life, view)
-	}
-	at := ""
-	if len(moments) > 0 {
-		last := &moments[len(moments)-1]
-		switch partition, seq := last.Location(); {
-		case seq == 0: // the event does not say where the message is
-		case last.Kind == history.Deleted, last.Kind == history.Purged, last.Kind == history.Moved,
-			last.Kind == history.DeadLettered: // it has left the queue
-		default:
-			at = last.Queue + "/" + writePlaces(map[int]uint64{partition: seq})
+	page.Cursor = textPass + page.Cursor
+	page.Messages = slices.DeleteFunc(page.Messages, func(m frontend.Peeked) bool { return m.MessageID == id })
+	return page, nil
+}
+
+// firstMessages continues a scan until it has scan.Limit messages or firstBytesMax, or is done.
+func (c *Console) firstMessages(ctx context.Context, record *catalog.Queue,
+	scan peek.Scan) (*frontend.ScanPage, error) {
+	all := &frontend.ScanPage{}
+	for bytes := 0; !all.Done && scan.Limit > 0 && bytes < firstBytesMax; {
+		page, err := c.Messages.Scan(ctx, record, &scan)
+		if err != nil {
+			return nil, err
 		}
+		for i := range page.Messages {
+			bytes += page.Messages[i].Bytes
+		}
+		all.Messages = append(all.Messages, page.Messages...)
+		all.Add(page.Progress)
+		scan.Cursor = page.Cursor
+		scan.Limit -= len(page.Messages)
 	}
-	return map[string]any{"life": life, "at": at}, nil
+	return all, nil
 }

@@ -69,9 +69,19 @@ async function visitAndSee(page, text) {
   await until(() => one('main').innerText.includes(text));
 }
 
+// search searches a queue, and returns the text of the list.
+async function search(page, text) {
+  await visit(page);
+  const input = one('[name=text]');
+  input.value = text;
+  input.form.requestSubmit();
+  await until(() => input.closest('section').querySelector('[role=status]') && !one('main progress'));
+  return input.closest('section').textContent;
+}
+
 // A button's label has the heading of its section, and its kind has the page without names and numbers too.
 const label = (b) => `${b.textContent.trim()} ${b.closest('section')?.querySelector('h2')?.textContent ?? ''}`;
-const kind = (b) => `${location.pathname.replace(/\d{12}\/[^/]+/, '')} ${label(b)}`.replace(/\d+/g, 'N');
+const kind = (b) => `${location.pathname.replace(/\d{12}\/[^/]+/, '').replace(/[\d.]*[0-9a-f-]{36}$/, 'message')} ${label(b)}`.replace(/\d+/g, 'N');
 const button = (text) => all('button:enabled').find((b) => label(b).startsWith(text));
 
 async function press(text) {
@@ -92,7 +102,7 @@ async function crawl() {
   for (const page of pages.values()) {
     await visit(page);
     for (const link of all('a[href^="/console/"]:not([target], [download])')) {
-      const to = link.getAttribute('href').slice('/console/'.length), key = to.replace(/\/\d+-\d+$/, '/first');
+      const to = link.getAttribute('href').slice('/console/'.length), key = to.replace(/\/\d+\.\d+\.[^/]+$/, '/first');
       if (!pages.has(key)) pages.set(key, to);
     }
     const id = one('.messages') && (await (await fetch(`/console/api/messages?name=${page.split('/')[2]}`)).json()).messages[0].id;

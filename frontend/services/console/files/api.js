@@ -86,10 +86,6 @@ export const onConflict = (what) => (error) => {
   throw isConflict(error) ? new Error(`Not saved: ${what} was changed after this dialog opened. Close the dialog to see the change, then try again.`) : error;
 };
 
-// deleteMessage deletes a message that a page shows. copied says that the message lives on in another queue.
-export const deleteMessage = ({ url, account }, { handle, seq }, copied = false) => act('DeleteMessage', { QueueUrl: url, ReceiptHandle: handle },
-  { account, headers: { 'Chasqui-Seq': seq, ...(copied && { 'Chasqui-Copied': '1' }) } });
-
 // ask returns the answer to a request. unanswered is what to say if there is none.
 async function ask(url, options, unanswered) {
   let response, text;

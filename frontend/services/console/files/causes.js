@@ -3,13 +3,14 @@ import { html, each } from './page/template.js';
 import { count, many, moment } from './words.js';
 import { load } from './api.js';
 import { originsOf, redrive } from './queuedialogs.js';
+import { scan, gaps } from './scan.js';
 import { openForm } from './dialog.js';
-import { total, running, stageOf, progress, isQueue, targetField, wayBack, sendBack, remove } from './deadletters.js';
+import { total, running, stageOf, progress, isQueue, targetField, wayBack, summary, sendBack, remove, TRACKED_MAX } from './deadletters.js';
 import { mayRedrive, mayRemove } from './permissions.js';
 
 // What was sent back last from each queue, so that its page can say what became of that.
 const returns = new Map();
-const watched = 20, pause = 2000; // how many of these messages are followed, and how often
+const pause = 2000; // how often these messages are followed
 
 export function deadLetterPage(view, account, name) {
   const address = new URLSearchParams({ account, name });
@@ -32,7 +33,7 @@ export function deadLetterPage(view, account, name) {
     view.draw();
   };
   const back = (sent) => {
-    if (sent.ids.length) returns.set(`${address}`, { ...sent, ids: sent.ids.slice(-watched), fate: { deleted: 0, dead: 0 } });
+    if (sent.to) returns.set(`${address}`, { ...sent, fate: { deleted: 0, dead: 0 } });
     look();
   };
   const follow = async () => {
@@ -52,7 +53,7 @@ export function deadLetterPage(view, account, name) {
   };
   // all moves everything back. The messages keep their ids.
   const all = (queue) => redrive(view, queue, (to) => {
-    const from = sample?.messages.find((m) => isQueue(m.source))?.source, ids = (sample?.messages ?? []).filter((m) => to || m.source === from).slice(0, watched).map((m) => m.id);
+    const from = sample?.messages.find((m) => isQueue(m.source))?.source, ids = (sample?.messages ?? []).filter((m) => to || m.source === from).slice(0, TRACKED_MAX).map((m) => m.id);
     if (to || from) back({ to: to || from, others: !to && sample.messages.some((m) => m.source !== from), ids, at: queue.now, since: queue.now, redrive: { before: queue.task?.started } });
   });
   return {
@@ -65,22 +66,23 @@ export function deadLetterPage(view, account, name) {
       if (stage !== stageOf(queue)) queueMicrotask(look);
       stage = stageOf(queue);
       const messages = sample?.messages ?? [], groups = grouped(messages, by);
+      const selected = () => messages.filter((m) => chosen.has(m.id)).reverse(); // the oldest first
       return html`${up}<div class="head"><h1>${name}</h1><span class="buttons">
           ${total(queue) && !running(queue) && mayRedrive(queue) ? html`<button class="main" @click=${() => all(queue)}>Redrive all…</button>` : ''}
-          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => sendBack(queue, messages.filter((m) => chosen.has(m.id)), back)}>Send back selected${chosen.size ? ` (${chosen.size})` : ''}…</button>` : ''}
-          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => remove(queue, messages.filter((m) => chosen.has(m.id)), look)}>Delete selected…</button>` : ''}
+          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => sendBack(queue, selected(), back)}>Send back selected${chosen.size ? ` (${chosen.size})` : ''}…</button>` : ''}
+          ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => remove(queue, selected(), look)}>Delete selected…</button>` : ''}
           <button @click=${look}>Refresh</button></span></div>
         <p>${many(total(queue), 'message')}${queue.sources.length ? `, from ${queue.sources.join(', ')}` : ''}. <span class="soft">Viewing messages does not count as a receive.</span></p>
-        ${progress(queue)}<p class="wrong" role="alert">${wrong}</p>${outcome(queue, returns.get(`${address}`))}
+        ${progress(queue)}<p class="wrong" role="alert">${wrong || (sample ? gaps(sample) : '')}</p>${outcome(queue, returns.get(`${address}`))}
         ${sample && messages.length > 1 ? common(queue, sample, (trait) => change(queue, trait, sample, back)) : ''}
         ${messages.length ? html`<section><h2>Messages</h2><p><label>Group by <select @change=${(event) => { by = event.target.value; view.draw(); }}>
             ${each(['', ...names(messages)], (f) => f, (f) => html`<option value=${f} .selected=${f === by}>${f ? called(f) : 'nothing'}</option>`)}</select></label>
-            ${sample.more ? html` <span class="soft">Showing ${which(messages)} ${count(messages.length)}.</span>` : ''}</p>
+            ${sample.more ? html` <span class="soft">Showing the latest ${count(messages.length)}.</span>` : ''}</p>
           ${each(groups, ([value]) => value, ([value, members]) => html`<div class="cause">
               <input type="checkbox" hidden=${!mayRemove(queue)} aria-label=${`Select all with ${value}`} .checked=${members.every((m) => chosen.has(m.id))} @change=${(event) => choose(members, event.target.checked)}>
             <details open=${groups.length < 4}><summary><b>${value}</b> <span class="soft">${many(members.length, 'message')}</span></summary>
             <ul class="list">${each(members.slice(0, 50), (m) => m.id, (m) => html`<li><input type="checkbox" hidden=${!mayRemove(queue)} aria-label="Select this message" disabled=${m.locked} .checked=${chosen.has(m.id)} @change=${(event) => choose([m], event.target.checked)}>
-              <a class="body" href=${`/console/queues/${account}/${name}/${m.partition}-${m.seq}`}>${m.locked ? '(cannot be decrypted)' : m.body.slice(0, 300) || '(empty)'}</a><span>${m.receives ? `received ${count(m.receives)}×` : ''}</span></li>`)}</ul>
+              <a class="body" href=${`/console/queues/${account}/${name}/${m.address}`}>${m.locked ? '(cannot be decrypted)' : m.body || '(empty)'}</a><span>${m.receives ? `received ${count(m.receives)}×` : ''}</span></li>`)}</ul>
             ${members.length > 50 ? html`<p class="soft">and ${count(members.length - 50)} more</p>` : ''}</details></div>`)}</section>` : ''}`;
     },
   };
@@ -97,9 +99,6 @@ function valuesOf({ fields }) {
 }
 
 const namesMax = 200; // of what messages can be grouped by
-
-// which says what part of a queue a sample is. Of a backlog on the disks it is the beginning.
-const which = (messages) => (messages[0]?.handle ? 'the latest' : 'the oldest');
 
 // names lists the fields that more than one message has.
 function names(messages) {
@@ -119,9 +118,9 @@ function grouped(messages, field) {
 }
 
 // common says what sets the messages apart from those that wait, or else what all of them share.
-function common(queue, { common: { dead, waiting, apart, traits }, more, messages }, replace) {
+function common(queue, { common: { dead, waiting, apart, traits }, more }, replace) {
   const others = `${many(waiting, 'message')} waiting in ${queue.sources.join(', ')}`;
-  const of = more ? `${which(messages)} ${count(dead)}` : count(dead);
+  const of = more ? `the latest ${count(dead)}` : count(dead);
   let intro = apart ? `They differ from the ${others}:` : waiting ? `They look like the ${others}, so the cause may be the consumer, or a service that it calls.` : 'There are no waiting messages to compare them with.';
   if (!apart) intro += traits.length ? ' They have this in common:' : ' They have no values in common.';
   return html`<section><h2>What they have in common</h2><p>${intro}</p>
@@ -140,47 +139,50 @@ function outcome({ account, task }, sent) {
   }
   const { deleted, dead, deadAt } = sent.fate, all = sent.ids.length, one = sent.count === 1;
   const which = sent.count > all ? `the ${all} that this page tracks` : count(all);
-  const so = dead ? html`<b class="wrong">${one ? `It was dead-lettered again at ${moment(deadAt)}.` : `${count(dead)} of ${which} were dead-lettered again, the first at ${moment(deadAt)}.`}</b>`
+  const so = !all ? '' : dead ? html`<b class="wrong">${one ? `It was dead-lettered again at ${moment(deadAt)}.` : `${count(dead)} of ${which} were dead-lettered again, the first at ${moment(deadAt)}.`}</b>`
     : deleted === all ? (one ? 'A consumer has processed it.' : `Consumers have processed ${sent.count > all ? which : 'them'}.`)
       : one ? 'No consumer has processed it yet.' : `${count(deleted)} of ${which} processed so far.`;
-  return html`<p class="outcome" role="status">${one ? html`<a href=${`/console/queues/${account}/${sent.to}/${sent.ids[0]}`}>1 message</a>` : many(sent.count, 'message')} sent back to ${sent.to}${sent.others ? ' and others' : ''} at ${moment(sent.at)}${sent.change ? ` with ${sent.change}` : ''}. ${so}</p>`;
+  return html`<p class="outcome" role="status">${one && all ? html`<a href=${`/console/queues/${account}/${sent.to}/${sent.ids[0]}`}>1 message</a>` : many(sent.count, 'message')} sent back to ${sent.to}${sent.others ? ' and others' : ''} at ${moment(sent.at)}${sent.change ? ` with ${sent.change}` : ''}. ${so}</p>`;
 }
 
-const atOnce = 5; // messages that are sent back: browsers have six connections to a host
 let latest = ''; // value that the user has given, for the others after a first one
 
 // change gives the messages with a trait another value, and sends them back.
-async function change(queue, trait, { common: { dead }, more, messages: sampled }, done) {
+async function change(queue, trait, { common: { dead }, more }, done) {
   const origins = await originsOf(queue);
   openForm({
     title: trait.missing ? `Add ${called(trait.name)}` : `Change ${called(trait.name)}`, submit: 'Send back',
-    fields: () => html`<p>${count(trait.dead)} of ${more ? `${which(sampled)} ` : ''}${many(dead, 'message')} have ${told(trait)}.</p>
+    fields: () => html`<p>${count(trait.dead)} of ${more ? 'the latest ' : ''}${many(dead, 'message')} have ${told(trait)}.</p>
       <p><label>New value <input name="value" required autofocus .value=${latest} spellcheck="false" autocomplete="off"></label></p>
       ${targetField(origins)}
       <fieldset><legend>How many</legend><label><input type="radio" name="most" value="one" checked> One, to see whether a consumer processes it</label>
-        <label><input type="radio" name="most" value="all"> All</label></fieldset>
-      <p class="soft">Each is sent as a new message, then deleted here. If this is interrupted, or someone else moves the messages at the same time, some may end up in both queues.</p>`,
+        <label><input type="radio" name="most" value="all"> All${more ? ', also the older ones' : ''}</label></fieldset>`,
     async run({ value, to, most }, report) {
       latest = value;
-      const { account } = queue, way = wayBack(queue, origins, to.trim());
+      const where = { name: trait.name, value: trait.value, missing: trait.missing }, one = most === 'one';
+      const way = wayBack(queue, to.trim(), { state: 'visible', change: { where, set: { name: trait.name, value } } });
       const sent = Object.assign(way.sent, { change: `${called(trait.name)}: ${value}` });
-      const asked = { account, name: queue.name, field: trait.name, value: trait.value, to: value, ...(trait.missing && { missing: 1 }) };
-      const step = most === 'one' || queue.fifo ? 1 : atOnce; // a FIFO queue keeps its order
-      const enough = () => (most === 'one' && sent.count) || !report(`${count(sent.count)} sent back`);
+      const terms = { field: trait.name, value: trait.value, ...(trait.missing && { missing: 1 }), brief: 1, ...(one ? { most: 1, state: 'visible' } : { most: 1000 }) };
+      const seen = { read: 0, locked: 0, incomplete: false };
+      let stopped = false;
+      const goOn = () => {
+        stopped = !report(`${count(sent.count)} sent back; ${count(seen.read)} of about ${count(Math.max(total(queue), seen.read))} read`);
+        return !stopped;
+      };
       try {
-        for (let after = '', found = null; (!found || after) && !enough(); after = found.next) {
-          found = await load(`changed?${new URLSearchParams({ ...asked, after })}`);
-          for (let i = 0; i < found.messages.length && !enough(); i += step) {
-            await Promise.all(found.messages.slice(i, i + step).map(way.move));
-          }
+        for await (const page of scan(queue, terms)) {
+          Object.assign(seen, { read: seen.read + page.read, locked: seen.locked + page.locked, incomplete: seen.incomplete || page.incomplete });
+          await way.move(page.messages, goOn);
+          if (stopped || (one && (sent.count || way.refusals()))) break;
         }
-        if (way.trouble()) throw new Error(way.trouble());
       } catch (error) {
         throw new Error(`${many(sent.count, 'message')} sent back. ${error.message}`);
       } finally {
         done(sent);
       }
-      return sent.count ? `${many(sent.count, 'message')} sent back.` : 'No matching messages are left, except those in flight.';
+      const rest = stopped ? 'Stopped before the end of the queue.' : gaps(seen);
+      if (sent.count || rest || way.refusals() || way.misses()) return summary(way, 'sent back', rest);
+      return one ? 'No matching message is waiting.' : 'No matching messages are left.';
     },
   });
 }

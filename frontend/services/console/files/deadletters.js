@@ -1,7 +1,8 @@
 // Messages that no consumer could process: where they are, and the way back.
 import { html, each } from './page/template.js';
 import { count, lasting, many, rate } from './words.js';
-import { load, act, deleteMessage } from './api.js';
+import { load, act } from './api.js';
+import { taker, takeOne } from './scan.js';
 import { redrive, cancelRedrive, copyOf, field, isLog, originsOf } from './queuedialogs.js';
 import { edited } from './edited.js';
 import { openForm } from './dialog.js';
@@ -44,107 +45,103 @@ export function progress(queue) {
   return html`<p class="soft">${{ COMPLETED: 'The last redrive moved', CANCELLED: 'Redrive cancelled after', FAILED: 'Redrive failed after' }[t.status] ?? t.status} ${many(t.moved, 'message')}${t.failure ? `: ${t.failure}` : ''}.</p>`;
 }
 
-export const onDisks = 'A message deep in a long backlog is stored only on disk. It cannot be deleted or sent back individually until consumers get close to it.';
-
-function requireHandle(message) {
-  if (!message.handle) throw new Error(onDisks);
-}
-
-// moveBack sends a copy of a message to another queue, then deletes the message here, and returns the id of the copy. The copy has the same
-// deduplication id if it is tried again.
-async function moveBack(queue, target, message) {
-  requireHandle(message);
-  const { MessageId } = await act('SendMessage', copyOf(target, message, `back-${message.id}`), queue);
-  await deleteMessage(queue, message, true);
-  return MessageId;
-}
-
 export const isQueue = (origin) => /^[\w.-]+$/.test(origin);
 const originOf = (message, origins) => message.source || (origins.length === 1 ? origins[0] : 'an unknown origin');
 
 // targetField asks where messages of some origins shall go. value is the queue that it proposes.
 export const targetField = (origins, value = '') => field('to', 'To', { value, hint: `Dead letters from ${origins.join(', ')}. Leave empty to return each message to its source queue.` });
 
-// wayBack moves messages to the queue named to, or without a name each to its origin. A target that fails gets no more messages, and the
-// others go on. A standard queue may refuse single messages. sent has the ids in the first target only, which a page can follow.
-export function wayBack(queue, origins, to) {
-  const targets = new Map(), closed = new Set(), failures = new Map(), sent = { to: '', others: false, count: 0, ids: [], since: 0 };
-  const find = async (name) => {
-    if (!to && !isQueue(name)) throw new Error('A copy can only be sent to a queue. Use "Redrive all" to return messages to subscribers.');
-    const target = await load(`queue?${new URLSearchParams({ account: queue.account, name })}`);
-    if (isLog(target.attributes) || target.attributes.ChasquiLog) throw new Error('A copy would reach all consumer groups of the log. Use "Redrive all" to return messages to this group only.');
-    return target;
+// wayBack moves messages to the queue named to, or without a name each to its origin. more is added to the request of the take. sent says
+// what has moved. It has the IDs in the first destination only, which a page can follow if that is a queue.
+export function wayBack(queue, to, more = {}) {
+  const way = taker(queue, { action: 'move', to, ...more }), sent = { to: '', others: false, count: 0, ids: [], since: 0 };
+  const note = (message, outcome) => {
+    if (!sent.count++) Object.assign(sent, { to: outcome.to, at: Date.now() });
+    if (outcome.to !== sent.to) sent.others = true;
+    else if (outcome.queue && sent.ids.length < TRACKED_MAX) {
+      sent.ids.push(outcome.id);
+      sent.since = Math.max(sent.since, message.arrived + 1); // a message keeps its ID, and its history has its first failure too
+    }
   };
-  return {
-    sent,
-    // move reports whether the message has moved.
-    async move(message) {
-      const name = to || originOf(message, origins);
-      if (closed.has(name)) return false;
-      if (!targets.has(name)) targets.set(name, find(name));
-      try {
-        const target = await targets.get(name), id = await moveBack(queue, target, message);
-        if (!sent.count++) Object.assign(sent, { to: name, at: target.now });
-        if (sent.to === name) sent.ids.push(id);
-        else sent.others = true;
-        return true;
-      } catch (error) {
-        failures.set(name, error.message);
-        if (queue.fifo || error.status !== 400 || /Denied/.test(error.code)) closed.add(name);
-        return false;
-      }
-    },
-    // trouble says why messages stay, or is ''.
-    trouble: () => [...failures].map(([name, why]) => `Messages for ${name} were not sent back. ${why}`).join(' '),
-  };
+  return { ...way, sent, move: (messages, goOn) => way.take(messages, goOn, note) };
 }
 
-// sendBack sends copies of some messages to the queues that they came from, edited if there is only one, and then deletes them here.
-// done gets what was sent.
+// TRACKED_MAX is how many of the messages that were sent back a page follows.
+export const TRACKED_MAX = 20;
+
+// summary says what a taker has done. It throws that as an error if messages were refused, so that the dialog stays open.
+export function summary(way, verb, ...more) {
+  const text = [`${many(way.counts.done, 'message')} ${verb}.`, way.misses(), way.refusals(), ...more].filter(Boolean).join(' ');
+  if (way.refusals()) throw new Error(text);
+  return text;
+}
+
+// sendBack returns some messages, listed oldest first, to the queues that they came from. A single one can be edited. done gets what was sent.
 export async function sendBack(queue, messages, done) {
-  const one = messages.length === 1, origins = messages.every((m) => m.source) ? [] : await originsOf(queue);
+  const origins = messages.every((m) => m.source) ? [] : await originsOf(queue);
   const whose = [...new Set(messages.map((m) => originOf(m, origins)))].sort();
-  const back = new Set(); // of the messages, also if it is tried again
+  const whole = messages.length === 1 ? await loadMessage(queue, messages[0]).catch(() => null) : null; // the take reports any trouble
+  const editable = whole && !whole.gone && !whole.locked, copy = { id: '' };
+  let left = messages; // for another try
   openForm({
-    title: `Send back ${many(messages.length, 'message')}`, submit: 'Send back', wide: one,
+    title: `Send back ${many(messages.length, 'message')}`, submit: 'Send back', wide: editable,
     fields: () => html`${targetField(whose, whose.length === 1 && isQueue(whose[0]) ? whose[0] : '')}
-      ${one ? html`<p><label>Message <textarea name="body" rows="9" spellcheck="false" .value=${messages[0].body}></textarea></label></p>` : ''}
-      <p class="soft">Each is sent as a new message, then deleted here. If this is interrupted, a message may end up in both queues.</p>`,
+      ${editable ? html`<p><label>Message <textarea name="body" rows="9" spellcheck="false" .value=${whole.body}></textarea></label></p>
+        <p class="soft">If you edit it, it is sent as a new message, then deleted here. If that is interrupted, it may end up in both queues.</p>` : ''}`,
     async run({ to, body }, report) {
-      const way = wayBack(queue, origins, to.trim());
-      for (const m of messages) {
-        if (!report(`${back.size} of ${messages.length}`)) break;
-        if (!back.has(m) && await way.move(one ? { ...m, body: edited(m.body, body) } : m)) back.add(m);
+      if (editable && (copy.id || edited(whole.body, body) !== whole.body)) {
+        done(await sendEdited(queue, { ...whole, body: edited(whole.body, body) }, to.trim() || whose[0], copy));
+        return '1 message sent back.';
       }
-      done(way.sent);
-      if (way.trouble()) throw new Error(`${back.size} of ${messages.length} sent back. ${way.trouble()}`);
-      return back.size < messages.length ? `Stopped. ${back.size} of ${messages.length} sent back.` : `${many(back.size, 'message')} sent back.`;
+      const way = wayBack(queue, to.trim()), asked = left;
+      try {
+        await way.move(asked, () => report(`${way.sent.count} of ${asked.length}`));
+      } catch (error) {
+        throw new Error(`${many(way.sent.count, 'message')} sent back. ${error.message}`);
+      } finally {
+        left = asked.filter((m) => !way.taken.has(m));
+        done(way.sent);
+      }
+      return summary(way, 'sent back');
     },
   });
 }
 
+const loadMessage = ({ account, name }, { address }) => load(`message?${new URLSearchParams({ account, name, address })}`);
+
+// sendEdited sends an edited copy of a message to a queue, and then deletes the message. copy remembers the copy, so that another try only deletes.
+async function sendEdited(queue, message, to, copy) {
+  if (!copy.id) {
+    if (!isQueue(to)) throw new Error('An edited message can only be sent to a queue. Name one, or send the message back unchanged.');
+    const target = await load(`queue?${new URLSearchParams({ account: queue.account, name: to })}`);
+    if (isLog(target.attributes) || target.attributes.ChasquiLog) throw new Error('An edited message would reach all consumer groups of the log. Name another queue, or send the message back unchanged.');
+    if ((await loadMessage(queue, message)).gone) throw new Error('Not done. The message has left the queue.');
+    const { MessageId: id } = await act('SendMessage', copyOf(target, message, `back-${message.id}`), queue);
+    Object.assign(copy, { id, to });
+  }
+  await takeOne(queue, message, 'delete').catch((error) => {
+    throw new Error(`The edited message was sent to ${copy.to}, but the original was not deleted. ${error.message}`);
+  });
+  return { to: copy.to, others: false, count: 1, ids: [copy.id], since: 0, at: Date.now() };
+}
+
 // remove deletes some messages permanently.
 export function remove(queue, messages, done) {
-  let gone = 0, missed = 0; // of the messages, also if it is tried again
+  let left = messages; // for another try
   openForm({
     title: `Delete ${many(messages.length, 'message')}?`, submit: `Delete ${messages.length === 1 ? 'it' : 'them'}`, danger: true,
     fields: () => html`<p>This cannot be undone.</p>`,
     async run(_, report) {
+      const way = taker(queue, { action: 'delete' }), asked = left;
       try {
-        while (gone + missed < messages.length && report(`${gone + missed} of ${messages.length}`)) {
-          const message = messages[gone + missed];
-          requireHandle(message);
-          await deleteMessage(queue, message).then(() => gone++, (error) => {
-            if (error.code !== 'ResourceNotFoundException') throw error;
-            missed++;
-          });
-        }
+        await way.take(asked, () => report(`${way.counts.done} of ${asked.length}`));
       } catch (error) {
-        throw new Error(`${gone} of ${messages.length} deleted. ${error.message}`);
+        throw new Error(`${many(way.counts.done, 'message')} deleted. ${error.message}`);
       } finally {
+        left = asked.filter((m) => !way.taken.has(m));
         done();
       }
-      return `${many(gone, 'message')} deleted.${missed ? ` ${many(missed, 'message')} could not be found, and may have moved.` : ''}`;
+      return summary(way, 'deleted');
     },
   });
 }

@@ -5,7 +5,7 @@ import { loginPage, enterByLink } from './login.js';
 import { overviewPage } from './overview.js';
 import { queuesPage } from './queues.js';
 import { queuePage } from './queue.js';
-import { messagePage, lifePage } from './message.js';
+import { messagePage } from './message.js';
 import { topicsPage, topicPage } from './topics.js';
 import { deadLettersPage } from './deadletters.js';
 import { deadLetterPage } from './causes.js';
@@ -23,8 +23,8 @@ import { setUser } from './permissions.js';
 //   draw(data)     the page as a template; data is null until the first answer
 //   leave()        optional; called when another page is shown
 const pages = [
-  [/^$/, overviewPage], [/^queues$/, queuesPage], [/^queues\/(\d+)\/([\w.-]+)$/, queuePage], [/^queues\/(\d+)\/([\w.-]+)\/(\d+)-(\d+)$/, messagePage],
-  [/^queues\/(\d+)\/([\w.-]+)\/([0-9a-f]{8}-[0-9a-f-]{27})$/, lifePage],
+  [/^$/, overviewPage], [/^queues$/, queuesPage], [/^queues\/(\d+)\/([\w.-]+)$/, queuePage],
+  [/^queues\/(\d+)\/([\w.-]+)\/(\d+\.\d+\.)?([0-9a-f]{8}-[0-9a-f-]{27})$/, messagePage],
   [/^topics$/, topicsPage], [/^topics\/(\d+)\/([\w.-]+)$/, topicPage],
   [/^dead-letters$/, deadLettersPage], [/^dead-letters\/(\d+)\/([\w.-]+)$/, deadLetterPage], [/^hosts$/, hostsPage], [/^activity$/, activityPage], [/^users\/(\d+)\/([\w+=,.@%-]+)$/, userPage], [/^exam$/, examPage],
 ];

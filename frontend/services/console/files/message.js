@@ -1,30 +1,61 @@
 // One message: what became of it, and what is in it.
 import { html, each } from './page/template.js';
 import { count, due, lasting, many, moment, size } from './words.js';
-import { load, act, deleteMessage } from './api.js';
+import { load, act } from './api.js';
+import { scan, gaps, takeOne } from './scan.js';
 import { copyOf, sendMessage } from './queuedialogs.js';
 import { pairsOf } from './pairs.js';
 import { openForm, say } from './dialog.js';
-import { onDisks, sendBack } from './deadletters.js';
+import { sendBack, total } from './deadletters.js';
 import { may, mayRemove } from './permissions.js';
 
 const forms = ['JSON', 'Text', 'Hex'];
 const told = /^Approximate|^SentTimestamp/; // attributes that the first sentence tells in words
 
-export function messagePage(view, account, name, partition, seq) {
-  const address = new URLSearchParams({ account, name, partition, seq });
-  let form = '', queue = null, whole = null, last = null, asking = false, text = '', textOf = '', elsewhere = null, known = -1;
-  // The message's life in other queues is asked for when something has happened in this one.
-  const follow = async (message) => {
-    known = message.life.length;
-    elsewhere = await load(`life?${new URLSearchParams({ account, name, id: message.id })}`).then((found) => found.life, () => null);
+const NO_ID = '00000000-0000-0000-0000-000000000000'; // in an address that is only a position
+
+// messagePage shows the message with an ID. position is the rest of its address, if the URL has it. Without one, or if the message is no
+// longer there, the page searches the queue for the ID.
+export function messagePage(view, account, name, position, id) {
+  let address = position ? position + id : '', queue = null, whole = null, last = null, asking = false, search = null, left = false;
+  let form = '', text = '', textOf = '', elsewhere = null, known = -1;
+  const query = (more) => new URLSearchParams({ account, name, ...more });
+  const moveTo = (message) => {
+    ({ address, id } = message);
+    view.rename(`/console/queues/${account}/${name}/${address}`);
+    view.look();
+  };
+  // find searches for the ID, or continues a search. Each address is searched for once.
+  const find = async (mine) => {
+    search = Object.assign(mine, { running: true, wrong: '' });
+    if (!queue) load(`queue?${query()}`).then((found) => { queue ??= found; }, () => {}); // only for the length of the queue
+    view.draw();
+    try {
+      for await (const page of scan({ account, name }, { id, most: 1, brief: 1 }, mine.next)) {
+        if (left || search !== mine || !mine.running) return;
+        Object.assign(mine, { next: page.next, done: !page.next, read: mine.read + page.read, incomplete: mine.incomplete || page.incomplete, found: page.messages[0] });
+        if (mine.found) break;
+        view.draw();
+      }
+    } catch (error) {
+      mine.wrong = error.message;
+    }
+    mine.running = false;
+    if (left) return;
+    if (mine.found) moveTo(mine.found);
+    else view.draw();
+  };
+  // The message's life in other queues is asked for when something has happened in this one. Users may not see it.
+  const follow = async () => {
+    elsewhere = await load(`life?${query({ id })}`).catch(() => null);
     view.draw();
   };
   // The body never changes, so it is asked for once, and again only after trouble.
   const complete = async () => {
     asking = true;
     try {
-      [whole, queue] = await Promise.all([load(`message?${address}`), load(`queue?${address}`)]);
+      const [message, its] = await Promise.all([load(`message?${query({ address })}`), load(`queue?${query()}`)]);
+      [whole, queue] = [message.gone ? null : message, its];
       view.draw();
     } catch { /* the page's own resource tells what is wrong, and the next answer to it leads here again */ }
     asking = false;
@@ -33,39 +64,59 @@ export function messagePage(view, account, name, partition, seq) {
     if (textOf !== as) [text, textOf] = [display(whole.body, as), as];
     return text;
   };
+  // absence says what is known of a message that the page has not found at its address.
+  const absence = () => {
+    if (id === NO_ID) return html`<p>The message is no longer in flight here. It was deleted, or has moved to the dead-letter queue.</p>`;
+    if (!search || search.found) return '';
+    const { running, read, done, wrong } = search, all = Math.max(queue ? total(queue) : 0, read);
+    if (done) return html`<p>${search.incomplete ? `The message was not found. ${gaps(search)}` : `The whole queue was searched, and the message is not in ${name}.`}</p>`;
+    return html`<p class="wrong" role="alert">${wrong}</p><p role="status">${running ? html`<progress max=${all || 1} .value=${read} aria-label="Messages read"></progress> Searching for the ID` : 'The search has stopped'}:
+      ${count(read)} of about ${count(all)} compared. ${running ? html`<button @click=${() => { search.running = false; view.draw(); }}>Stop</button>` : html`<button @click=${() => find({ ...search })}>Continue</button>`}</p>`;
+  };
   return {
     title: `A message in ${name}`,
-    resource: () => `message?${address}&brief=1&id=${last?.id ?? ''}`,
-    draw(message) {
-      const up = html`<p class="up"><a href=${`/console/queues/${account}/${name}`}>${name}</a></p>`;
-      if (!message) return html`${up}<h1>Message</h1>`;
-      const gone = message.gone;
-      if (!gone && !last) queueMicrotask(view.look); // with the id, the resource also tells how the message leaves
-      if (!gone) last = message;
-      else if (!last) return html`${up}<h1>Message</h1><p>The message is no longer at this position. It was deleted, moved to the dead-letter queue, expired, or was relocated within a long backlog.</p>`;
-      else message = { ...last, life: message.life.length ? message.life : last.life };
-      if (!whole && !asking) complete();
-      if (message.life.length !== known) follow(message);
-      const ready = whole && queue && !whole.gone;
-      if (ready && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
-      const title = message.schedule ? `Schedule ${message.schedule.split(';')[0]}` : 'Message';
-      return html`${up}<div class="head"><h1>${title}</h1>${ready ? buttons(queue, message, whole, gone) : ''}</div>
-        <p>ID <code>${message.id}</code></p>
-        <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
-        ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Body format">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
+    resource: () => (address ? `message?${query({ address, brief: 1 })}` : ''),
+    leave: () => { left = true; },
+    draw(answer) {
+      const now = answer?.asked === address ? answer : null; // the frame keeps the answer about an earlier address
+      const here = now && !now.gone, missing = !address || now?.gone;
+      if (here) last = now;
+      if (here && id === NO_ID) queueMicrotask(() => moveTo(now)); // with the ID, the resource also tells how the message leaves
+      const sawItLeave = last && now?.left;
+      if (missing && id !== NO_ID && !sawItLeave && search?.instead !== address) {
+        search = { instead: address, next: '', read: 0 };
+        queueMicrotask(() => find(search));
+      }
+      const events = now?.life.length ? now.life : last?.life ?? [];
+      if (id !== NO_ID && events.length !== known) {
+        known = events.length;
+        follow();
+      }
+      if (here && !whole && !asking) complete();
+      if (whole && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
+      const title = last?.schedule ? `Schedule ${last.schedule.split(';')[0]}` : 'Message';
+      const hasLeft = last && (sawItLeave || (search?.done && !search.found && !search.incomplete));
+      const other = missing && elsewhere?.in !== name && elsewhere?.in;
+      return html`<p class="up"><a href=${`/console/queues/${account}/${name}`}>${name}</a></p>
+        <div class="head"><h1>${title}</h1>${whole ? buttons(queue, last, whole, !here) : ''}</div>
+        ${id === NO_ID ? '' : html`<p>ID <code>${id}</code></p>`}
+        ${here ? html`<p>${state(now)}${whole?.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>` : hasLeft ? html`<p>${departure(now?.left ? events : [])}</p>` : missing ? absence() : ''}
+        ${other ? html`<p>It is in <a href=${`/console/queues/${account}/${other}/${id}`}>${other}</a>.</p>` : ''}
+        ${whole ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(whole.size)}</span><span class="choice" role="group" aria-label="Body format">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
-        <div class="columns">${life(account, name, elsewhere?.length >= message.life.length ? elsewhere : message.life)}${ready ? attributes(whole) : ''}</div>`;
+        <div class="columns">${life(account, name, elsewhere?.life.length >= events.length ? elsewhere.life : events)}${whole ? attributes(whole) : ''}</div>
+        ${search?.done && !last && !search.found && elsewhere && !elsewhere.life.length ? html`<p class="soft">The hosts have no history of it. They keep the latest 100,000 events of each slot.</p>` : ''}`;
     },
   };
 }
 
 // buttons offers what the user can do with a message. whole has its content.
 function buttons(queue, message, whole, gone) {
-  const removable = mayRemove(queue) && !gone && message.handle;
+  const removable = mayRemove(queue) && !gone;
   return html`<span class="buttons">
-    ${queue.sources.length && removable ? html`<button disabled=${message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Edit and send back…</button>`
-      : may(queue, 'SendMessage') ? html`<button disabled=${message.locked} @click=${() => sendMessage(queue, whole)}>Edit and resend…</button>` : ''}
-    <button disabled=${message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
+    ${(queue.sources.length || whole.source) && removable ? html`<button @click=${() => sendBack(queue, [message], () => {})}>Edit and send back…</button>`
+      : may(queue, 'SendMessage') ? html`<button disabled=${whole.locked} @click=${() => sendMessage(queue, whole)}>Edit and resend…</button>` : ''}
+    <button disabled=${whole.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
     ${removable && canDeadLetter(queue) && message.receives ? html`<button @click=${() => deadLetter(queue, message)}>Move to dead-letter queue…</button>` : ''}
     ${removable ? html`<button @click=${() => remove(queue, message)}>${message.schedule ? 'Delete the schedule…' : 'Delete…'}</button>` : ''}</span>`;
 }
@@ -75,37 +126,19 @@ function attributes({ attributes: own, system }) {
   return html`<section><h2>Attributes</h2>${rows.length ? html`<dl class="pairs">${each(rows, ([name]) => name, ([name, value, type]) => html`<div><dt>${name}<small>${type}</small></dt><dd>${value}</dd></div>`)}</dl>` : html`<p class="soft">None.</p>`}</section>`;
 }
 
-// left says what became of a message while the user reads it.
-function left({ life: events, handle }) {
-  if (!handle) return 'The message has just left the on-disk backlog. This is its last known state.';
-  const end = events?.at(-1);
+// departure says what became of a message while the user reads it.
+function departure(events) {
+  const end = events.at(-1);
   return end ? `The message has just left the queue. This is its last known state. ${moment(end.at)}: ${end.text}.` : 'The message has just left the queue. This is its last known state.';
 }
 
-function state({ state: is, visibleAt, receives, sent, now, schedule, handle }) {
+function state({ state: is, visibleAt, receives, sent, now, schedule }) {
   const before = `Sent ${lasting(now - sent)} ago, ${receives ? `received ${many(receives, 'time')}` : 'not received yet'}. `;
-  if (is === 'inFlight') return `${before}A consumer is processing it. Unless it is deleted, it becomes visible again in ${lasting(visibleAt - now)}.`;
+  if (is === 'in flight') return `${before}A consumer is processing it. Unless it is deleted, it becomes visible again in ${lasting(visibleAt - now)}.`;
   if (is === 'moving') return `${before}It is being moved to another queue.`;
   if (schedule) return `This schedule (${schedule}) sends the message below. Next: ${due(visibleAt, now)}.`;
   if (is === 'delayed') return `${before}It is due ${due(visibleAt, now)}.`;
-  return `${before}It is waiting to be received.${handle ? '' : ` ${onDisks}`}`;
-}
-
-function place(account, at) {
-  return at ? html` is in ${at.split('/')[0]}.
-    <a href=${`/console/queues/${account}/${at}`}>Read or delete it</a>` : '';
-}
-
-// lifePage tells the life of a message of which only the id is known. It may be gone, or in another queue.
-export function lifePage(view, account, name, id) {
-  return {
-    title: `History of a message in ${name}`,
-    resource: () => `life?${new URLSearchParams({ account, name, id })}`,
-    draw(found) {
-      return html`<p class="up"><a href=${`/console/queues/${account}/${name}`}>${name}</a></p><h1>Message</h1><p><code>${id}</code>${place(account, found?.at)}</p>
-        ${found && !found.life.length ? html`<p>The hosts have no record of this message in ${name}. They keep the latest 100,000 events of each slot.</p>` : ''}${life(account, name, found?.life)}`;
-    },
-  };
+  return `${before}It is waiting to be received.`;
 }
 
 // life shows what happened to a message, with the queue if that is another one than the page is about.
@@ -175,7 +208,7 @@ function deadLetter(queue, message) {
     title: 'Move this message to the dead-letter queue?', submit: 'Move it',
     fields: () => html`<p>Consumers of this queue will not receive it again, unless you send it back.</p>`,
     async run() {
-      await act('DeadLetterMessage', { QueueUrl: queue.url, ReceiptHandle: message.handle }, queue);
+      await takeOne(queue, message, 'dead-letter');
       return 'Moved.';
     },
   });
@@ -199,9 +232,9 @@ function remove(queue, message) {
   return openForm({
     title: 'Delete this message?', submit: 'Delete it', danger: true,
     fields: () => html`<p>This cannot be undone.${
-      message.state === 'inFlight' ? ' A consumer is processing the message, and will not be notified.' : ''}</p>`,
+      message.state === 'in flight' ? ' A consumer is processing the message, and will not be notified.' : ''}</p>`,
     async run() {
-      await deleteMessage(queue, message);
+      await takeOne(queue, message, 'delete');
       return 'Deleted.';
     },
   });

@@ -15,6 +15,7 @@ export function queuePage(view, account, name) {
   return {
     title: name,
     resource: () => `queue?${address}&whole=1&range=${span()}`,
+    leave: inside.leave,
     draw(queue) {
       if (!queue) return html`<h1>${name}</h1>`;
       const { history } = queue;

@@ -201,18 +201,14 @@ func (g *reading) readQueue(round int) {
 
 func (g *reading) readMessages() {
 	var list struct {
-		Messages []struct {
-			Partition int
-			Seq, ID   string
-		}
+		Messages []struct{ Address string }
 	}
 	if g.page(&list, "messages?name=%s&most=1", g.queue) != nil && len(list.Messages) > 0 {
 		var one struct {
 			peeked
 			Gone bool
 		}
-		m := list.Messages[0]
-		v := g.page(&one, "message?name=%s&partition=%d&seq=%s&id=%s", g.queue, m.Partition, m.Seq, m.ID)
+		v := g.page(&one, "message?name=%s&address=%s", g.queue, list.Messages[0].Address)
 		if v != nil && !one.Gone {
 			v.checkPeeked(&one.peeked)
 		}
@@ -225,12 +221,12 @@ func (g *reading) readMessages() {
 	}
 	id := g.message.MessageID
 	var life struct {
-		At   string
+		In   string
 		Life []struct{ Text string }
 	}
 	var fates struct{ Deleted int }
 	if v := g.page(&life, "life?name=%s&id=%s", g.queue, id); v != nil && v.whole {
-		if asked, _ := v.deletes(id); !asked && life.At == "" {
+		if asked, _ := v.deletes(id); !asked && life.In == "" {
 			v.wrong("the console does not find message %s, which no client has deleted: %v", id, life.Life)
 		}
 	}
