@@ -22,6 +22,7 @@ func (s *State) Salvage(id PartitionID) (Salvage, bool) {
 	}
 	copied := partitionState{
 		id: id, settings: p.settings, lastSeq: p.lastSeq, clockMs: p.clockMs, tiers: p.tiers.clone(),
+		splitState: p.splitState,
 	}
 	return Salvage{p: &partition{partitionState: copied}}, true
 }
@@ -141,7 +142,8 @@ func (p *partition) scan(damaged *Segment, records []byte, visit func(m message,
 	}
 	_, seg, _ := p.findSpilled(damaged.ID.Number)
 	var previousSeq uint64
-	// Records can be counted only up to the first damage. After it, a removed message cannot be told from the others.
+	// Records can be counted only up to the first damage. After it, a removed message cannot be told from the others,
+	// unless a split has given its group to another partition.
 	index, intactUntil := 0, 0
 	for at := 0; at < len(records); {
 		r := msgpack.NewReader(records[at:])
@@ -151,13 +153,14 @@ func (p *partition) scan(damaged *Segment, records []byte, visit func(m message,
 			continue
 		}
 		m := p.decodeMessage(&r, kind, values)
-		if r.Err() != nil || !p.couldBeSpilled(&m, previousSeq) || !inTimeRange(&m) {
+		counted := at == intactUntil
+		removed := counted && seg.removed.has(index) // after a split, the times do not cover such a record
+		if r.Err() != nil || !p.couldBeSpilled(&m, previousSeq) || (!removed && !inTimeRange(&m)) {
 			at++
 			continue
 		}
 		end := len(records) - r.Len()
-		counted := at == intactUntil
-		if !counted || !seg.removed.has(index) {
+		if !removed && (counted || !p.isOfOtherHalf(&m)) {
 			visit(m, records[at:end])
 		}
 		if counted {

@@ -102,6 +102,14 @@ func (p *partition) storeInherited() {
 	}
 }
 
+// isOfOtherHalf reports whether a split has given the message of a record to another partition.
+func (p *partitionState) isOfOtherHalf(m *message) bool {
+	if !p.settings.FIFO || p.splitsProcessed == 0 {
+		return false
+	}
+	return p.settings.layout(int(p.splitsProcessed)).Of(m.content.group) != p.id.Partition
+}
+
 // addPins returns the sum (sign 1) or the difference (sign -1) of pins and changes, with one pin for each body segment.
 // It does not modify its arguments.
 func addPins(pins []pin, sign int, changes ...pin) []pin {

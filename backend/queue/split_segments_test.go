@@ -202,6 +202,29 @@ func TestASplitReloadsNothing(t *testing.T) {
 	require.ElementsMatch(t, []int64{100, 101}, oldest)
 }
 
+// Each half saves its own messages from a shared segment that is damaged.
+func TestASalvageLeavesOutTheMessagesOfTheOtherHalf(t *testing.T) {
+	l, grown := backlogToSplit(t, feature.SplitsOnDisk)
+	l.apply(200, Command{Kind: KindConfigure, Settings: grown})
+	for _, c := range divideCommands(t, l.machine, PartitionID{Queue: 1}, nil) {
+		l.apply(200, c)
+	}
+	l.apply(200, Command{Kind: KindSplit})
+
+	var saved []uint64
+	for _, id := range l.machine.Partitions() {
+		segment, _ := l.machine.FirstSegment(id)
+		damaged := slices.Clone(segment.Records)
+		damaged[len(damaged)/10*4] ^= 0xff // the first byte of the fifth record
+		salvage, _ := l.machine.Salvage(id)
+		for _, m := range salvage.Readable(&segment, [][]byte{damaged}) {
+			require.Equal(t, id.Partition, grown.layout(1).Of(m.Group))
+			saved = append(saved, m.Seq)
+		}
+	}
+	require.ElementsMatch(t, []uint64{1, 2, 3, 4, 6, 7, 8, 9, 10}, saved)
+}
+
 func TestProducersDoNotOutrunTheDivisionOfSegments(t *testing.T) {
 	l, _ := backlogToSplit(t, feature.SplitsOnDisk)
 	id := PartitionID{Queue: 1}

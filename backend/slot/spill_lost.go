@@ -172,7 +172,7 @@ func (s *Slot) countLosses() map[uint64]*health.Loss {
 		case missing: // the peers have yet to be asked
 			counts[id].Incomplete = true
 		case !q.suspected:
-			suspects = append(suspects, segment.ID)
+			suspects = append(suspects, s.store.StoredID(&segment.Segment))
 		}
 	}
 	s.losses.segments = stillLost

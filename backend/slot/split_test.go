@@ -37,6 +37,10 @@ func (s *Slot) fillGrouped(t *testing.T) {
 	for i := range groupedMessages {
 		send := queue.Send{Group: fmt.Sprint(i % 8), DedupID: fmt.Sprint(i), Body: fmt.Appendf(nil, "%-1000d", i)}
 		s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{send}})
+		if i == groupedMessages/2 {
+			time.Sleep(2 * storeLinger)
+			s.store.Close() // begins a new file
+		}
 	}
 	require.Eventually(t, func() bool {
 		spilled := 0
@@ -115,6 +119,33 @@ func TestAnUnreadableSegmentBlocksThePreparationButNoClient(t *testing.T) {
 	})
 }
 
+func TestLostMessagesAreCountedInInheritedSegments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		s.fillGrouped(t)
+		s.awaitSplit(t)
+		s.do(t, queue.Command{Kind: queue.KindPurge, SettingsVersion: 2})
+		time.Sleep(time.Second)
+		inherited := slices.DeleteFunc(slices.Collect(s.stateSegments().All()), func(segment queue.Segment) bool {
+			return segment.IsBodySegment() || s.store.StoredID(&segment) == segment.ID
+		})
+		first, last := inherited[0], inherited[len(inherited)-1]
+		for _, stored := range []queue.Segment{first, last} {
+			stored.ID.Partition = partition
+			rotSegment(t, s, s.host.Disk.(*memdisk.Disk), &stored, stored.Size/2)
+		}
+
+		_, err := s.readSegment(t.Context(), &first)
+		s.reportLostSegment(&first, err)
+		for range 5 {
+			time.Sleep(sweepInterval)
+			loss := s.reportedLoss()
+			require.True(t, loss.Incomplete || loss.Messages == first.Messages+last.Messages, loss.Text())
+		}
+		require.False(t, s.reportedLoss().Incomplete)
+	})
+}
+
 // A follower misses a split, which was not prepared, and a purge of the parent. Its segments now belong to the child.
 func TestAReplicaThatHasMissedASplitKeepsTheInheritedSegments(t *testing.T) {
 	t.Parallel()
@@ -154,6 +185,6 @@ func TestAReplicaThatHasMissedASplitKeepsTheInheritedSegments(t *testing.T) {
 	require.Eventually(t, follower.replica.Ready, time.Minute, time.Millisecond)
 	follower.sweep()
 	require.Empty(t, follower.missingSegments())
-	require.LessOrEqual(t, follower.store.Len(), held+2, "it has not copied them again")
+	require.Less(t, follower.store.Len(), held*3/2, "it has not copied them again")
 	leader.drainHalf(t, splitChild)
 }
