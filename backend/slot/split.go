@@ -24,7 +24,9 @@ import (
 
 const (
 	// dividesAtOnce is how many segments are divided with one Raft entry.
-	dividesAtOnce = 64
+	dividesAtOnce = 16
+	// dividePauseMax bounds the pause between two such entries.
+	dividePauseMax = time.Second
 	// splitMovesPause is the time between two checks whether the moves that a split waits for have finished.
 	splitMovesPause = 20 * time.Millisecond
 )
@@ -162,17 +164,26 @@ func (s *Slot) proposeSplit(ctx context.Context, id queue.PartitionID) error {
 	return err
 }
 
-// divideSegments reads the undivided segments of a plan, and proposes their divisions.
+// divideSegments reads the undivided segments of a plan, and proposes their divisions. Unless receives are waiting for
+// the split, it pauses after each batch for as long as reading it took. That leaves CPU time and the disk to clients.
 func (s *Slot) divideSegments(ctx context.Context, plan *queue.SplitPlan) error {
 	var batch []queue.Command
+	began := s.host.Clock.Now()
 	propose := func() error {
-		_, err := s.proposeAll(ctx, batch)
-		batch = nil
-		s.paceIfDiskIsFull(ctx)
-		if err == nil && !s.replica.IsLeader() {
+		readTime := node.Since(s.host.Clock, began)
+		if _, err := s.proposeAll(ctx, batch); err != nil {
+			return err
+		}
+		if !s.replica.IsLeader() {
 			return replication.ErrNotLeader
 		}
-		return err
+		s.paceIfDiskIsFull(ctx)
+		if !plan.Pending {
+			_ = node.Wait(ctx, s.host.Clock, min(readTime, dividePauseMax)) // it fails only if ctx has ended
+		}
+		batch = nil
+		began = s.host.Clock.Now()
+		return ctx.Err()
 	}
 	readRecords := func(segment *queue.Segment) ([]byte, error) { return s.readUnlessConsumed(ctx, segment) }
 	err := plan.Divide(readRecords, func(c queue.Command) error {

@@ -55,7 +55,7 @@ func (cs *catalogService) prepareSplit(ctx context.Context, m *catalog.Migration
 	case progress.Blocker != "":
 		return reject(catalog.Conflict, "cannot be split now: "+progress.Blocker)
 	case progress.SegmentsLeft > 0:
-		percent := 100 - 100*progress.SegmentsLeft/max(progress.Segments, 1)
+		percent := 100 * (progress.Segments - progress.SegmentsLeft) / max(progress.Segments, 1)
 		return reject(catalog.Preparing, fmt.Sprintf("is preparing its split, and has read %d%% of its backlog", percent))
 	}
 	return nil
