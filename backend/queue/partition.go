@@ -202,6 +202,9 @@ func (p *partition) shrink() {
 	p.dedup.entries.Shrink()
 	p.groups = shrunk(p.groups)
 	p.tenants = shrunk(p.tenants)
+	if p.extents.Len() == 0 { // it would keep the bookkeeping of a Raft entry in memory
+		p.newestExtent = nil
+	}
 }
 
 // shrunk returns a copy of a small map, or nil if it is empty, because a Go map never shrinks.

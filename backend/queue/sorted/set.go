@@ -85,7 +85,13 @@ type page[T any] struct {
 // positive number if a comes after b, and 0 if they are equal. The set holds at most one of several equal values.
 // compare must neither change the values nor keep the pointers.
 func New[T any](compare func(a, b *T) int) *Set[T] {
-	return &Set[T]{compare: compare, pageValues: max(minPageValues, pageBytes/int(reflect.TypeFor[T]().Size()))}
+	return new(Set[T]).Init(compare)
+}
+
+// Init is like New, for a set that is part of a larger allocation. It returns s.
+func (s *Set[T]) Init(compare func(a, b *T) int) *Set[T] {
+	*s = Set[T]{compare: compare, pageValues: max(minPageValues, pageBytes/int(reflect.TypeFor[T]().Size()))}
+	return s
 }
 
 // Clone returns a set with the same values. It copies no value, so its time does not depend on their number. Both
@@ -101,18 +107,19 @@ func (s *Set[T]) Clone() *Set[T] {
 
 // Shrink frees the spare capacity of a set with few values. Removals keep it, because more values usually follow.
 func (s *Set[T]) Shrink() {
-	if s.len == 0 || s.len*shrinkBelow > s.pageValues {
+	if s.len*shrinkBelow > s.pageValues {
 		return
 	}
-	values := make([]T, 0, s.len)
-	s.Ascend(func(x T) bool {
-		values = append(values, x)
-		return true
-	})
-	s.last = &page[T]{owner: s.ownerToken(), values: values}
-	s.index = nil
-	s.recent = nil
-	s.search = nil
+	shrunk := Set[T]{compare: s.compare, pageValues: s.pageValues, len: s.len}
+	if s.len > 0 {
+		values := make([]T, 0, s.len)
+		s.Ascend(func(x T) bool {
+			values = append(values, x)
+			return true
+		})
+		shrunk.last = &page[T]{owner: shrunk.ownerToken(), values: values}
+	}
+	*s = shrunk
 }
 
 // Len returns the number of values.
