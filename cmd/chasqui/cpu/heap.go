@@ -24,8 +24,9 @@ const (
 	quietBytes   = 4 << 20
 	releaseBytes = 8 << 20
 	// Returning memory takes a collection, whose cost grows with the live heap. So a large heap waits until the process
-	// has allocated 1/releaseParts of it.
-	releaseParts = 4
+	// has allocated 1/releaseParts of it, and has been quiet for another quietTime for each liveBytesPerTick.
+	releaseParts     = 4
+	liveBytesPerTick = 64 << 20
 )
 
 // fitHeap sets the room for garbage after each collection, and returns free memory to the operating system after a
@@ -64,13 +65,20 @@ func garbagePercent(liveBytes int64) int {
 	return int(min(max(100*garbageBytes/max(1, liveBytes), garbagePercentMin), garbagePercentMax))
 }
 
-// releaser decides when free memory is returned. Its fields are totals of allocated bytes.
-type releaser struct{ atLastTick, atLastRelease int64 }
+// releaser decides when free memory is returned.
+type releaser struct {
+	atLastTick, atLastRelease int64 // totals of allocated bytes
+	quietTicks                int64 // for how many ticks in a row the process has been quiet
+}
 
 // isDue must be called once per quietTime, with the bytes that the process has allocated since its start.
 func (r *releaser) isDue(allocated, liveBytes int64) bool {
-	quiet := allocated-r.atLastTick < quietBytes
+	r.quietTicks++
+	if allocated-r.atLastTick >= quietBytes {
+		r.quietTicks = 0
+	}
 	r.atLastTick = allocated
+	quiet := r.quietTicks > liveBytes/liveBytesPerTick
 	if !quiet || allocated-r.atLastRelease < max(releaseBytes, liveBytes/releaseParts) {
 		return false
 	}

@@ -30,4 +30,6 @@ func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
 	require.Equal(t, 25, releases(100, 2), "an idle host of a cluster")
 	live = 400 << 20
 	require.Equal(t, 2, releases(100, 2), "an idle host with many queues")
+	require.Zero(t, releases(1, 200)+releases(6, 0), "a pause between two bursts")
+	require.Equal(t, 1, releases(1, 0))
 }
