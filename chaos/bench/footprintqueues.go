@@ -17,6 +17,8 @@ const (
 	queueClients = 128
 	// A host may use baseMiB, and queueKiB for each queue.
 	baseMiB, queueKiB = 128, 10
+	// burstMiB is what the requests of queueClients, and the garbage beside them, may add for a moment.
+	burstMiB = 64
 	// quietTime lets the frontend's statistics of the clients become quiet. collectionTime is the longest time between two
 	// garbage collections of Go, so an idle period of that length includes one.
 	quietTime      = 2 * time.Minute
@@ -81,7 +83,7 @@ func (r *footprintRun) fillQueues(queues, batchSize, batches int) ([]string, err
 		}
 		return err
 	})
-	r.note("peak memory", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(queues))
+	r.note("peak memory", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(queues)+burstMiB)
 	return urls, err
 }
 
@@ -95,7 +97,9 @@ func (r *footprintRun) visitQueues(urls []string) error {
 		return err
 	})
 	r.note("receives that failed or were empty", float64(result.Errors), "", 0)
-	r.note("peak memory with a receive from each", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(len(urls)))
+	r.note("peak memory with a receive from each", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(len(urls))+burstMiB)
+	err = errors.Join(err, pause(r.ctx, recoveryTime))
+	r.note("memory 8 s later", r.sum("status", "VmRSS:")/1024, "MiB", memoryBeside(len(urls)))
 	return err
 }
 
