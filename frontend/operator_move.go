@@ -77,7 +77,7 @@ func (t *taker) prepareMove(ctx context.Context, item *takeItem) error {
 		return errSkipped
 	case item.State == queue.StateDelayed:
 		return peek.Refusal("the message is delayed")
-	case t.stoppedGroups[item.Group]:
+	case t.stoppedGroups[t.request.SequenceOf(item.Group, item.SourceARN)]:
 		return peek.Refusal("an earlier message of its group cannot move")
 	}
 

@@ -45,7 +45,7 @@ type taker struct {
 	outcomes map[peek.Address]*peek.Outcome
 	routes   moveRoutes
 	// stoppedGroups are the FIFO message groups of which a message cannot move.
-	stoppedGroups map[string]bool
+	stoppedGroups map[peek.Sequence]bool
 }
 
 // takeItem is a message that the take will act on.
@@ -63,7 +63,7 @@ func (t *taker) run(ctx context.Context) (*peek.Taken, error) {
 		return nil, err
 	}
 	t.began = t.server.host.Clock.Now()
-	t.stoppedGroups = map[string]bool{}
+	t.stoppedGroups = map[peek.Sequence]bool{}
 	t.outcomes = map[peek.Address]*peek.Outcome{}
 	byPartition := map[int][]peek.Address{}
 	for _, address := range t.request.Addresses {
@@ -217,7 +217,7 @@ func (t *taker) decideAll(ctx context.Context, partition int, stored []partition
 			outcome.Status = peek.Skipped
 		case isRefusal(err):
 			*outcome = peek.Outcome{Status: peek.Refused, Reason: reasonOf(err)}
-			t.stoppedGroups[m.Group] = t.record.FIFO
+			t.stoppedGroups[t.request.SequenceOf(m.Group, m.SourceARN)] = t.record.FIFO
 		default:
 			return nil, err
 		}

@@ -24,6 +24,18 @@ type Take struct {
 	Change fields.Change `json:"change,omitzero"`
 }
 
+// Sequence names those messages of a FIFO queue whose order a Move must keep.
+type Sequence struct{ group, source string }
+
+// SequenceOf returns the sequence of a message with a Group and a Source. Messages that return to different queues have
+// no order among themselves.
+func (t *Take) SequenceOf(group, source string) Sequence {
+	if t.To != "" {
+		return Sequence{group: group}
+	}
+	return Sequence{group: group, source: source}
+}
+
 // Action says what a take does.
 type Action string
 
@@ -68,7 +80,7 @@ const (
 	// Skipped means that the message does not meet the take's conditions, or is already moving.
 	Skipped Status = "skipped"
 	// Refused means that the message cannot be taken as asked, for example for lack of a permission. On a FIFO queue, a
-	// Move then also refuses the later messages of its group.
+	// Move then also refuses the later messages of its Sequence.
 	Refused Status = "refused"
 	// Postponed means that the request ran out of time before it reached the message. The caller should ask again.
 	Postponed Status = "postponed"

@@ -131,7 +131,6 @@ func (e *episode) typedRedrive() {
 	}
 	redrive := []string{"dlq", "redrive", e.named("dead"), "--detach"}
 	if e.chance(0.5) {
-		e.expectTypedRequests()
 		e.typeMove(append(redrive, "--count=2")...)
 	}
 	// A slot whose clock is behind takes an origin for a new queue of the same name, and leaves its dead letters.

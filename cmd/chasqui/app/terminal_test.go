@@ -207,9 +207,6 @@ func TestTail(t *testing.T) {
 	require.NoError(t, command.Process.Signal(os.Interrupt))
 	require.NoError(t, command.Wait())
 	require.Regexp(t, `jobs +4 +0 +0`, drill.RunCommand(t, "queue ls jobs --counts"))
-	require.Contains(t, drill.RunCommand(t, "msg tail jobs --endpoint "+"http://localhost:"+
-		dev.Listen[strings.LastIndex(dev.Listen, ":")+1:]),
-		"cannot show messages without receiving them, unless it is chasqui")
 }
 
 // TestAnOutageEndsNeitherTailNorTop: both say why there is nothing new, and go on. Only the end of the queue ends a

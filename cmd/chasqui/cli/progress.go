@@ -69,6 +69,9 @@ func NewProgress(g *Global, verb string) (*Progress, error) {
 	return &Progress{host: host, verb: verb, live: NewLive(g.Stderr), pace: NewPace(now), logged: now}, nil
 }
 
+// Clock returns the clock that measures the work.
+func (p *Progress) Clock() node.Clock { return p.host.Clock }
+
 // Stop gives back what NewProgress has taken.
 func (p *Progress) Stop() { p.host.Tasks.Stop() }
 
@@ -84,6 +87,13 @@ func (p *Progress) Show(done, total int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.live.ShowOnTerminal(p.line(done, total))
+}
+
+// ShowDetail is Show without a total, and with more words at the end of the line.
+func (p *Progress) ShowDetail(done int, detail string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.live.ShowOnTerminal(p.line(done, 0) + "; " + detail)
 }
 
 func (p *Progress) line(done, total int) string {

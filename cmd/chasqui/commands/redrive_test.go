@@ -62,11 +62,9 @@ func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
 	drill.MustRun(t, "queue delete gone", "queue create billing", "queue create payroll", "queue create doors")
 	require.NotContains(t, drill.MustRun(t, "msg receive dead -n 10 --visibility 0s -o json"), "~", "a subscription's ID")
 
-	require.Contains(t, drill.RunCommand(t, "dlq redrive dead -n 1 --to sales"), "would reach all consumer groups")
-	require.Regexp(t, `^moved 2 to payouts, refunds\nerror: 3 of another source .*\n1 of gone .*\n1 of sales .*groups`,
-		drill.RunCommand(t, "dlq redrive dead --where attribute:currency=CHF --detach"))
+	require.Regexp(t, `^moved 2 to payouts, sales\nerror: 1 message left in dead: gone does not exist`,
+		drill.RunCommand(t, "dlq redrive dead --where attribute:currency=CHF -n 2 --detach"))
 	requireBodies(t, "payouts", "payouts")
-	requireBodies(t, "refunds", "refunds")
 
 	drill.MustRun(t, "topic unsubscribe visits doors")
 	anew := drill.MustRun(t, "topic subscribe visits doors --raw --dead-letter dead -o json")
@@ -78,7 +76,7 @@ func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
 	require.Contains(t, drill.RunCommand(t, "dlq redrive dead"),
 		"FAILED after 3 messages; the remaining messages came from a queue")
 	for queue, body := range map[string]string{"billing": "orders", "payroll": "salaries", "sales": "sales",
-		"taxes": "sales"} {
+		"taxes": "sales", "refunds": "refunds"} {
 		requireBodies(t, queue, body)
 	}
 	require.Contains(t, drill.MustRun(t, "dlq redrive dead --to other"), "dead holds the dead letters of gone, ")
@@ -89,7 +87,7 @@ func TestADeadLetterReturnsOnlyToWhereItCameFrom(t *testing.T) {
 		die(queue, queue+" --group g --dedup-id d")
 	}
 	drill.MustRun(t, "queue delete gone.fifo")
-	require.Contains(t, drill.RunCommand(t, "dlq redrive dead.fifo -n 1 --detach"), "moved 1 to kept.fifo")
+	require.Contains(t, drill.RunCommand(t, "dlq redrive dead.fifo -n 2 --detach"), "moved 1 to kept.fifo")
 	requireBodies(t, "kept.fifo", "kept.fifo")
 }
 
@@ -99,7 +97,7 @@ func TestTheOnlyQueueGetsNoDeadLetterOfAnEndedSubscription(t *testing.T) {
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
 	t.Setenv("CHASQUI_DATA", dev.Data)
 	drill.MustRun(t, "queue create billing --dlq dead",
-		"msg send dead --lines <<"+strings.Repeat(" old", partition.PeekMax),
+		"msg send dead --lines <<"+strings.Repeat(" old", partition.ScanMax),
 		"topic create salaries", "queue create payroll", "topic subscribe salaries payroll --raw --dead-letter dead")
 	before := drill.MustRun(t, "queue ls dead --counts")
 	drill.MustRun(t, "queue delete payroll", "topic publish salaries salary --attribute currency=CHF")
@@ -107,6 +105,6 @@ func TestTheOnlyQueueGetsNoDeadLetterOfAnEndedSubscription(t *testing.T) {
 		20*time.Millisecond)
 	drill.MustRun(t, "topic unsubscribe salaries payroll")
 	require.Contains(t, drill.RunCommand(t, "dlq redrive dead --where attribute:currency=CHF --detach"),
-		"1 of another source")
+		"1 message left in dead: the subscription")
 	requireBodies(t, "billing")
 }

@@ -250,15 +250,5 @@ func BatchError(done string, entries []types.BatchResultErrorEntry, result middl
 	if longDelay.isIn(message) {
 		return cli.Misused("%s %s not %s", failed, were, reason)
 	}
-	text := fmt.Sprintf("%s %s not %s", failed, were, reason)
-	if code == "ReceiptHandleIsInvalid" && expiredHandle.isIn(message) {
-		return &HandleExpiredError{text}
-	}
-	return errors.New(text)
+	return fmt.Errorf("%s %s not %s", failed, were, reason)
 }
-
-// HandleExpiredError is the result of BatchError if the first failed entry had an expired receipt handle.
-type HandleExpiredError struct{ text string }
-
-// Error describes the failed entries.
-func (e *HandleExpiredError) Error() string { return e.text }

@@ -57,7 +57,6 @@ const (
 	FilterTooComplex    Cause = "too complex"
 	FilterHasManyKeys   Cause = "can not have more than"
 	missingTarget       Cause = "Dead letter target does not exist"
-	expiredHandle       Cause = "has expired"
 	longDelay           Cause = "DelaySeconds must be >= 0 and <= "
 )
 

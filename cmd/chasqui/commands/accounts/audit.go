@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -18,10 +17,10 @@ import (
 )
 
 type auditCommand struct {
-	Queue               string `help:"Show only changes to this queue. For a topic, use the name as it is listed, such as \"topic orders\"." placeholder:"NAME"`
-	By                  string `help:"Show only changes by this user, access key, operator or email address, or by sessions of role/NAME. Use root for the account's root." placeholder:"NAME"`
-	Since               moment `help:"Show only changes since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
-	Until               moment `help:"Show only changes before this time." placeholder:"TIME"`
+	Queue               string     `help:"Show only changes to this queue. For a topic, use the name as it is listed, such as \"topic orders\"." placeholder:"NAME"`
+	By                  string     `help:"Show only changes by this user, access key, operator or email address, or by sessions of role/NAME. Use root for the account's root." placeholder:"NAME"`
+	Since               cli.Moment `help:"Show only changes since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
+	Until               cli.Moment `help:"Show only changes before this time." placeholder:"TIME"`
 	access.AdminCommand `embed:""`
 }
 
@@ -42,47 +41,19 @@ Examples:
     chasqui audit -o json | jq '.Records[] | select(.eventName == "DeleteQueue") | .userIdentity'`
 }
 
-// moment is a time on the command line: 2026-10-14T08:00:00Z, a Unix time, or 24h for a day ago.
-type moment struct {
-	at  time.Time
-	ago time.Duration
-}
-
-// UnmarshalText reads a time, or a duration.
-func (m *moment) UnmarshalText(text []byte) (err error) {
-	if at, ok := cli.UnixTime(string(text)); ok {
-		m.at = at
-		return nil
+// milliseconds returns a time in milliseconds since 1970, or otherwise if it is zero.
+func milliseconds(at time.Time, otherwise int64) int64 {
+	if at.IsZero() {
+		return otherwise
 	}
-	if m.ago, err = cli.ParseDuration(string(text)); err == nil && m.ago > 0 {
-		return nil
-	}
-	if m.at, err = time.ParseInLocation(time.DateTime, string(text), time.Local); err == nil {
-		return nil // as tables show it
-	}
-	if m.at, err = time.Parse(time.RFC3339, string(text)); err != nil {
-		return fmt.Errorf("%q is not a time: use a timestamp such as 2026-10-14T08:00:00Z, "+
-			"or a duration before now such as 24h", text)
-	}
-	return nil
-}
-
-// milliseconds returns the time in milliseconds since 1970, or otherwise if none was given.
-func (m *moment) milliseconds(now time.Time, otherwise int64) int64 {
-	switch {
-	case m.ago > 0:
-		return now.Add(-m.ago).UnixMilli()
-	case !m.at.IsZero():
-		return m.at.UnixMilli()
-	}
-	return otherwise
+	return at.UnixMilli()
 }
 
 // Run shows the audit trail of an account.
 func (c *auditCommand) Run(g *cli.Global) error {
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
 		now := admin.Host.Clock.Now()
-		since, until := c.Since.milliseconds(now, 0), c.Until.milliseconds(now, math.MaxInt64)
+		since, until := milliseconds(c.Since.Time(now), 0), milliseconds(c.Until.Time(now), math.MaxInt64)
 		events, err := events(ctx, admin, c.Account)
 		if err != nil {
 			return err

@@ -146,9 +146,8 @@ type deadLetterRedriveCommand struct {
 	Rate   int32  `help:"Maximum messages per second, 1 to 500. Default: chosen by the service." placeholder:"N"`
 	Detach bool   `help:"Start the redrive without waiting for it to finish."`
 
-	changeFlags          `embed:""`
-	cli.ClusterFlags     `embed:""`
-	access.FrontendFlags `embed:""`
+	changeFlags           `embed:""`
+	access.InspectorFlags `embed:""`
 }
 
 // Help is shown by chasqui dlq redrive --help.
@@ -157,15 +156,16 @@ func (*deadLetterRedriveCommand) Help() string {
 the command, not the redrive. Each message returns to its own source queue or subscription. With --to, the command
 first reports which sources the messages came from.
 
-With --where, --without, --set or -n, the command itself receives the messages, sends copies and deletes the originals.
-If it can reach the cluster's hosts, it then waits until consumers have processed the last 20 messages, and reports any
-that fail again. Try a single message first:
+With --where, --without, --set or -n, the command itself chooses the messages, and Ctrl-C stops the redrive. Each message
+moves exactly once and keeps its ID. The other messages keep their order and their receive counts. If the command can
+reach the cluster's hosts, it then waits until consumers have processed the last 20 messages, and reports any that fail
+again. Try a single message first:
 
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR -n 1
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR
 
-These flags skip the dead letters of log queues, consumer groups and topic subscriptions, because a copy cannot be
-sent to just one group or subscription. Redrive those without these flags.
+These flags need sqs:ReceiveMessage and sqs:DeleteMessage on the dead-letter queue, and sqs:SendMessage or sns:Publish
+on the destinations. With other SQS services, the command receives the messages, sends copies and deletes the originals.
 
 To deliver the dead letters of a deleted subscription, pass --to with the ARN of a new subscription of the same topic.
 That subscription also gets all messages that have no recorded origin.
@@ -295,8 +295,8 @@ func (l *redriveLine) skippedTooMany(name string) error {
 		return nil
 	}
 	return fmt.Errorf("the redrive of %s ended as %s after %s: %s. A redrive stops after skipping %d messages "+
-		"in one partition whose source is deleted or unknown, so other messages may still be able to return. To send "+
-		"copies of those to their queues: chasqui dlq redrive %[1]s -n %[6]d",
+		"in one partition whose source is deleted or unknown, so other messages may still be able to return. To return "+
+		"those: chasqui dlq redrive %[1]s -n %[6]d",
 		name, l.Status, cli.Count(l.Moved, "message"), l.Failure, partition.PolicySkippedMax, left)
 }
 

@@ -15,16 +15,16 @@ import (
 )
 
 type deadLetterShowCommand struct {
-	Queue                string `arg:"" help:"Name or URL of the dead-letter queue." complete:"dead-letter queue"`
-	cli.ClusterFlags     `embed:""`
-	access.FrontendFlags `embed:""`
+	Queue                 string `arg:"" help:"Name or URL of the dead-letter queue." complete:"dead-letter queue"`
+	access.InspectorFlags `embed:""`
 }
 
 // Help is shown by chasqui dlq show --help.
 func (*deadLetterShowCommand) Help() string {
 	return `Compares the latest 500 dead letters with the messages that are waiting in their source queue and have not
 been received yet. If nothing distinguishes the dead letters, or no messages are waiting, the command shows what nearly
-all dead letters have in common. It changes nothing. Like "chasqui msg peek", it needs a chasqui cluster.
+all dead letters have in common. It changes nothing. It needs the same permissions as "chasqui msg peek", and
+does not work with other SQS services.
 
 Examples:
 
@@ -45,40 +45,23 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	connection := d.Connect(0)
+	connection := d.Connect(access.InspectorWait)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
 		return err
 	}
-	if !d.ServedBy(g, selected, &c.ClusterFlags) {
-		return fmt.Errorf("inspect %s: %w: pass --data or --metadata, and --control if needed", c.Queue, access.ErrNoFrontend)
+	fieldsIn := func(url string, request peek.Scan) ([][]fields.Field, error) {
+		inspector := d.Inspect(g, selected, &c.InspectorFlags, connection, url)
+		defer inspector.Close()
+		return sample(ctx, inspector, request)
+	}
+	dead, err := fieldsIn(*url, peek.Scan{Newest: true})
+	if err != nil {
+		return err
 	}
 	sources, err := connection.ListDeadLetterSourceQueues(ctx, &sqs.ListDeadLetterSourceQueuesInput{QueueUrl: url})
 	if err != nil {
 		return connection.Explain(c.Queue, err)
-	}
-	admin, err := access.Open(g, &c.ClusterFlags)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
-	last, err := look(ctx, admin, &c.FrontendFlags, &peek.Request{Account: access.AccountOf(*url),
-		Queue: access.QueueName(*url), Most: 1, Latest: true})
-	if err != nil {
-		return err
-	}
-	ends := map[int]uint64{}
-	for i := range last {
-		ends[last[i].Partition] = last[i].Seq
-	}
-	dead, err := c.fieldsIn(
-		ctx, admin, *url, peek.Latest(ends, comparedMessages), func(*peek.Message) bool { return true },
-	)
-	if err == nil && len(dead) < comparedMessages/2 { // there are few, or many have left
-		dead, err = c.fieldsIn(ctx, admin, *url, nil, func(*peek.Message) bool { return true })
-	}
-	if err != nil {
-		return err
 	}
 	var waiting [][]fields.Field
 	var names []string
@@ -86,13 +69,15 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 		if source == *url {
 			continue
 		}
-		names = append(names, access.QueueName(source))
-		// Others may be about to die.
-		isNew := func(m *peek.Message) bool { return m.State == "visible" && m.Receives == 0 }
-		more, err := c.fieldsIn(ctx, admin, source, nil, isNew)
+		more, err := fieldsIn(source, peek.Scan{Filter: peek.Filter{State: peek.Visible}})
+		if access.IsDenied(err) {
+			fmt.Fprintln(g.Stderr, "note: a source queue is not compared:", err)
+			continue
+		}
 		if err != nil {
 			return err
 		}
+		names = append(names, access.QueueName(source))
 		waiting = append(waiting, more...)
 	}
 	common := fields.Compare(dead, waiting)
@@ -136,14 +121,12 @@ func introduce(c *fields.Comparison, sources string) string {
 	return dead + "; they have nothing in common"
 }
 
-// fieldsIn returns the fields of the messages behind a place in a queue that are wanted.
-func (c *deadLetterShowCommand) fieldsIn(
-	ctx context.Context, admin *access.Admin, url string, after map[int]uint64, wanted func(*peek.Message) bool,
-) (all [][]fields.Field, err error) {
-	found, err := lookAt(ctx, admin, &c.FrontendFlags, &peek.Request{Account: access.AccountOf(url),
-		Queue: access.QueueName(url), After: after, Most: comparedMessages})
+// sample returns the fields of the first messages of a scan. Of a source queue's visible messages, it leaves out those
+// that have been received, because they may be about to die.
+func sample(ctx context.Context, queue scanner, request peek.Scan) (all [][]fields.Field, err error) {
+	found, _, err := (&search{queue: queue}).collect(ctx, request, comparedMessages)
 	for i := range found {
-		if m := &found[i]; !m.Locked && wanted(m) {
+		if m := &found[i]; !m.Locked && (request.State != peek.Visible || m.Receives == 0) {
 			all = append(all, fields.Of(fieldsOf(m)))
 		}
 	}

@@ -46,6 +46,9 @@ type reply struct {
 	Messages   []entry `json:",omitempty"`
 	Successful []entry `json:",omitempty"`
 	Failed     []entry `json:",omitempty"`
+
+	Result     string            `json:",omitempty"`
+	Attributes map[string]string `json:",omitempty"`
 }
 
 // connectTo returns a connection to a fake service, which tries again without a pause.

@@ -60,14 +60,11 @@ type move struct {
 	from, to *string
 	// dedup says that the other queue wants deduplication ids, and fifo that it wants groups.
 	dedup, fifo bool
-	logged      bool // the other queue is a log, or one of its consumer groups
 	group       string
 	progress    func(moved int) error
 
 	// choose changes a message on its way, and reports whether it is to be moved. It is nil if all are moved as they are.
 	choose func(*types.Message) (bool, error)
-	// shown says that the messages were not received, so that none is hidden.
-	shown bool
 	// returns is set instead of to if each message goes back to its origin.
 	returns *returns
 
@@ -77,7 +74,6 @@ type move struct {
 	want   int             // messages that choose may still choose
 	aside  []types.Message // those that were not chosen, without what they say
 	passed map[string]bool // the same ones by id
-	sent   []string        // the IDs that the latest ones have now
 }
 
 // Run moves messages.
@@ -148,7 +144,6 @@ func (m *move) aim(ctx context.Context, name string) (err error) {
 	target, err := m.Attributes(ctx, m.to)
 	m.fifo = strings.HasSuffix(*m.to, ".fifo")
 	m.dedup = m.fifo || target[deliveryAttribute] == deliverExactlyOnce
-	m.logged = target["ChasquiRetention"] == "log" || target["ChasquiLog"] != ""
 	return err
 }
 
@@ -242,9 +237,6 @@ func (m *move) forward(ctx context.Context, messages []types.Message) (moved int
 
 // release makes messages visible again that are not moved.
 func (m *move) release(ctx context.Context, messages []types.Message) error {
-	if m.shown {
-		return nil
-	}
 	for i := range messages {
 		request := sqs.ChangeMessageVisibilityInput{QueueUrl: m.from, ReceiptHandle: messages[i].ReceiptHandle}
 		if _, err := m.ChangeMessageVisibility(ctx, &request); err != nil {
@@ -286,7 +278,6 @@ func (m *move) some(ctx context.Context, messages []types.Message) (sent []types
 	if err != nil {
 		return nil, m.twice(err)
 	}
-	m.noteSent(answer.Successful)
 	for i := range messages {
 		if slices.ContainsFunc(answer.Successful, func(e types.SendMessageBatchResultEntry) bool {
 			return aws.ToString(e.Id) == *entries[i].Id

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -18,183 +20,144 @@ import (
 )
 
 type peekCommand struct {
-	Queue                string `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	Count                int    `help:"Number of messages to show, up to 1000." short:"n" env:"CHASQUI_COUNT" default:"10"`
-	Grep                 string `help:"Show only messages that contain this text in their body or an attribute, ignoring case. NAME=VALUE matches a JSON field." placeholder:"TEXT"`
-	Read                 int    `help:"Maximum number of messages that --grep searches." default:"100000" placeholder:"N"`
-	cli.ClusterFlags     `embed:""`
-	access.FrontendFlags `embed:""`
+	Queue  string     `arg:"" help:"Name or URL of the queue." complete:"queue"`
+	Count  int        `help:"Number of messages to show, up to 1000." short:"n" env:"CHASQUI_COUNT" default:"10"`
+	Grep   string     `help:"Show only messages that contain this text in their body or an attribute, ignoring case. NAME=VALUE matches a JSON field, and a message ID finds its message." placeholder:"TEXT"`
+	Read   *int       `help:"Stop after --grep has searched at least this many messages. Default: search the whole queue." placeholder:"N"`
+	Newest bool       `help:"Show the newest messages first."`
+	Since  cli.Moment `help:"Show only messages that were sent since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
+	Until  cli.Moment `help:"Show only messages that were sent before this time." placeholder:"TIME"`
+
+	access.InspectorFlags `embed:""`
 }
 
 // Help is shown by chasqui msg peek --help.
 func (*peekCommand) Help() string {
 	return `Shows the oldest messages first, including in-flight and delayed messages. Peeking changes nothing, and does
-not affect consumers. A frontend decrypts the messages, and logs the name of the operator. If the cluster is not on
-this machine, specify a frontend with --control.
+not affect consumers. It needs the permission sqs:ReceiveMessage. An operator who lacks it can peek through a frontend,
+which logs the operator's name. If the cluster is not on this machine, specify that frontend with --control.
 
-If only the SQS API is reachable, the command falls back to a receive with a visibility timeout of 0. Then:
+Ctrl-C stops a search, and shows what it has found. Exit code 8 means that some messages could not be read or decrypted,
+so that the result may be incomplete.
+
+With other SQS services, the command falls back to a receive with a visibility timeout of 0. Then:
 
     - each peek counts as a receive, so more than maxReceiveCount peeks move a message to the dead-letter queue;
-    - on a standard queue, a message moves to the back after three receives, including peeks;
-    - it shows only visible messages, and only up to 10 that happen to be first. Another peek may show the same ones;
-    - it refuses to peek at a queue with ChasquiDelivery=atMostOnce, because every receive removes the message.
+    - it shows and searches only visible messages, and only up to 10 that happen to be first;
+    - --newest, --since and --until are rejected.
 
 Examples:
 
     chasqui msg peek orders -n 3 -o json
     chasqui msg peek orders --grep customer.country=CH
+    chasqui msg peek orders --newest --until 1h
     chasqui msg peek orders --metadata 10.0.0.1:9351 --control 10.0.0.3:9341 --pins /etc/chasqui/pins --host-key ~/.chasqui/key`
 }
+
+// peekMax is the largest number of messages that a peek shows.
+const peekMax = 1000
 
 // Run looks at messages.
 func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) error {
 	if c.Count < 1 || c.Count > peekMax {
 		return cli.Misused("-n %d: must be between 1 and %d", c.Count, peekMax)
 	}
-	if c.Read < 1 {
-		return cli.Misused("--read %d: must be at least 1", c.Read)
+	if c.Read != nil && *c.Read < 1 {
+		return cli.Misused("--read %d: must be at least 1", *c.Read)
 	}
 	if err := m.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	connection := m.Connect(0)
+	connection := m.Connect(access.InspectorWait)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
 		return err
 	}
-	if m.ServedBy(g, selected, &c.ClusterFlags) {
-		ask, request := c.ask, &peek.Request{Account: access.AccountOf(*url), Queue: access.QueueName(*url), Most: c.Count}
-		if c.Grep != "" {
-			ask = func(ctx context.Context, g *cli.Global, request *peek.Request) ([]peek.Message, error) {
-				return c.search(ctx, g, request, connection.Total(ctx, *url))
-			}
+	inspector := m.Inspect(g, selected, &c.InspectorFlags, connection, *url)
+	defer inspector.Close()
+	progress, err := cli.NewProgress(g, "searched")
+	if err != nil {
+		return err
+	}
+	defer progress.Stop()
+
+	now := progress.Clock().Now()
+	filter := peek.Filter{Text: c.Grep, Since: c.Since.Time(now), Until: c.Until.Time(now)}
+	s := search{queue: inspector}
+	if c.Grep != "" {
+		s.show = showSearch(progress, connection.Total(ctx, *url))
+		if c.Read != nil {
+			s.examinedMax = *c.Read
 		}
-		found, err := ask(ctx, g, request)
-		if err == nil && len(found) == 0 && c.Grep == "" {
-			explainNothing(g.Stderr, connection.Total(ctx, *url), "none was found. They have just arrived or been deleted, "+
-				"or they are on disk on hosts whose version cannot show them")
+	}
+	found, sum, err := c.find(ctx, &s, filter)
+	err = errors.Join(err, progress.Clear())
+	switch {
+	case errors.Is(err, access.ErrOtherService) && (c.Newest || !filter.Since.IsZero() || !filter.Until.IsZero()):
+		return cli.Misused("--newest, --since and --until: %w", err)
+	case errors.Is(err, access.ErrOtherService):
+		return c.peekByReceive(ctx, g, m.Output, connection, url)
+	case err != nil && len(found) == 0:
+		return err
+	case err == nil && len(found) < c.Count:
+		if !sum.Done {
+			fmt.Fprintf(g.Stderr, "searched only about %d messages; raise --read to search more\n", sum.Examined)
 		}
-		if !errors.Is(err, access.ErrNoFrontend) {
-			return errors.Join(showPeeked(g.Stdout, m.Output, found), err)
+		if gaps := gapsOf(&sum); gaps != nil {
+			err = cli.Incomplete("%w", gaps)
+		}
+	}
+	return errors.Join(showPeeked(g.Stdout, m.Output, found), err)
+}
+
+// find returns the messages to show. If the filter's text is a message ID, that message comes first.
+func (c *peekCommand) find(ctx context.Context, s *search, filter peek.Filter) ([]peek.Message, peek.Progress, error) {
+	if _, isID := peek.ParseID(filter.Text); !isID {
+		return s.collect(ctx, peek.Scan{Filter: filter, Newest: c.Newest}, c.Count)
+	}
+	byID := peek.Filter{IDs: []string{filter.Text}, Since: filter.Since, Until: filter.Until}
+	found, sum, err := s.collect(ctx, peek.Scan{Filter: byID, Newest: c.Newest}, 1)
+	if err != nil || len(found) == c.Count {
+		return found, sum, err
+	}
+	byText, sum, err := s.collect(ctx, peek.Scan{Filter: filter, Newest: c.Newest}, c.Count)
+	if len(found) > 0 {
+		byText = slices.DeleteFunc(byText, func(m peek.Message) bool { return m.ID == found[0].ID })
+	}
+	found = append(found, byText...)
+	return found[:min(len(found), c.Count)], sum, err
+}
+
+// peekByReceive is the peek at another SQS service.
+func (c *peekCommand) peekByReceive(ctx context.Context, g *cli.Global, form string, connection *access.Connection,
+	url *string) error {
+	fmt.Fprintln(g.Stderr, "chasqui: warning: the service is not chasqui, so this peek counts as a receive: "+
+		"after maxReceiveCount receives, a message moves to the dead-letter queue")
+	most := min(c.Count, batchMax)
+	if c.Grep != "" {
+		most = batchMax
+	}
+	messages, err := receive(ctx, connection, url, most, 0, new(time.Duration))
+	if err != nil {
+		return err
+	}
+	if c.Grep != "" || len(messages) == 0 {
+		if total := connection.Total(ctx, *url); total > len(messages) {
+			fmt.Fprintf(g.Stderr, "chasqui: warning: the queue has about %s, but a receive returned %d\n",
+				cli.Count(total, "message"), len(messages))
 		}
 	}
 	if c.Grep != "" {
-		return fmt.Errorf("--grep: %w: pass --data or --metadata, and --control if needed", access.ErrNoFrontend)
+		filter := fields.NewFilter(c.Grep)
+		messages = slices.DeleteFunc(messages, func(m types.Message) bool {
+			hasID := m.MessageId != nil && strings.EqualFold(*m.MessageId, c.Grep)
+			return !hasID && !filter.Match(fieldsOfReceived(&m))
+		})
 	}
-	attributes, err := connection.Attributes(ctx, url)
-	if err != nil {
-		return err
-	}
-	if attributes[deliveryAttribute] == deliverAtMostOnce {
-		return fmt.Errorf("queue %s delivers at most once, so peeking through the SQS API would remove messages. "+
-			"Pass --control with a frontend, which can read messages without receiving them", c.Queue)
-	}
-	if _, err := fmt.Fprintln(g.Stderr, peeksByReceive); err != nil {
-		return err
-	}
-	messages, err := receive(ctx, connection, url, min(c.Count, batchMax), 0, new(time.Duration))
-	if err != nil {
-		return err
-	}
-	if len(messages) == 0 {
-		explainNothing(g.Stderr, connection.Total(ctx, *url), "a receive returned none. They may be in flight or delayed")
-	}
-	lines, header, rows := describe(messages, false)
-	return showMessageTable(g.Stdout, m.Output, map[string]any{"messages": lines}, header, rows)
-}
-
-const peeksByReceive = "chasqui: warning: no frontend of the cluster is known, so this peek counts as a receive: " +
-	"after maxReceiveCount receives, a message moves to the dead-letter queue. To avoid that, " +
-	"pass --data or --metadata, and --control if needed"
-
-// peekMax is the largest number of messages that a peek shows.
-const peekMax = 1000
-
-// ask has a frontend show as many messages as were asked for, if there are so many.
-func (c *peekCommand) ask(ctx context.Context, g *cli.Global, request *peek.Request) ([]peek.Message, error) {
-	admin, err := access.Open(g, &c.ClusterFlags)
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Close()
-	found, err := lookAt(ctx, admin, &c.FrontendFlags, request)
-	if err != nil {
-		return found, err
-	}
-	request.Backlog = true
-	stored, err := lookAt(ctx, admin, &c.FrontendFlags, request)
-	return append(found, stored...), err
-}
-
-// explainNothing says why a peek has found no message, if the queue has some.
-func explainNothing(w io.Writer, total int, why string) {
-	if total > 0 {
-		fmt.Fprintf(w, "chasqui: warning: the queue has about %s, but %s\n", cli.Count(total, "message"), why)
-	}
-}
-
-// lookAt has a frontend show as many messages as were asked for, if there are so many.
-func lookAt(ctx context.Context, a *access.Admin, frontends *access.FrontendFlags,
-	request *peek.Request) (found []peek.Message, err error) {
-	for request.Most > 0 {
-		page, err := look(ctx, a, frontends, request)
-		if err != nil || len(page) == 0 {
-			return found, err
-		}
-		found = append(found, page...)
-		request.Most -= len(page)
-	}
-	return found, nil
-}
-
-// search has a frontend show messages until as many as were asked for have the text, or enough were read. total is
-// about how many there are.
-func (c *peekCommand) search(ctx context.Context, g *cli.Global, request *peek.Request,
-	total int) (found []peek.Message, err error) {
-	admin, err := access.Open(g, &c.ClusterFlags)
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Close()
-	progress, err := cli.NewProgress(g, "read")
-	if err != nil {
-		return nil, err
-	}
-	defer progress.Stop()
-	filter, read := fields.NewFilter(c.Grep), 0
-	for read < c.Read {
-		request.Most = min(peekMax, c.Read-read)
-		page, err := look(ctx, admin, &c.FrontendFlags, request)
-		if err != nil {
-			return found, errors.Join(progress.Clear(), err)
-		}
-		if len(page) == 0 && request.Backlog {
-			break
-		}
-		request.Backlog = request.Backlog || len(page) == 0
-		for i := range page {
-			read++
-			if !page[i].Locked && filter.Match(fieldsOf(&page[i])) {
-				if found = append(found, page[i]); len(found) == c.Count {
-					return found, progress.Clear()
-				}
-			}
-		}
-		if err := progress.Show(read, total); err != nil {
-			return found, err
-		}
-	}
-	if err := progress.Clear(); err != nil || read >= total {
-		return found, err
-	}
-	more := "the others were deleted, or are on disk on hosts whose version cannot show them"
-	if read == c.Read {
-		more = "raise --read to search more"
-	}
-	_, err = fmt.Fprintf(g.Stderr, "read %d of about %d messages; %s\n", read, total, more)
-	return found, err
+	lines, header, rows := describe(messages[:min(len(messages), c.Count)], false)
+	return showMessageTable(g.Stdout, form, map[string]any{"messages": lines}, header, rows)
 }
 
 // fieldsOf returns what a message says.
@@ -206,28 +169,6 @@ func fieldsOf(m *peek.Message) *fields.Message {
 		}
 	}
 	return said
-}
-
-// look has a frontend show messages: as many as one answer holds, and none only if there are no more. It notes in the
-// request where to go on.
-func look(ctx context.Context, a *access.Admin, frontends *access.FrontendFlags,
-	request *peek.Request) ([]peek.Message, error) {
-	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
-	defer cancel()
-	if request.After == nil {
-		request.After = map[int]uint64{}
-	}
-	err := access.ErrNoFrontend
-	for _, address := range append(cli.Texts(frontends.Control), a.Frontends()...) {
-		var page []peek.Message
-		if page, err = peek.Ask(ctx, a.RPC, address, request); err == nil {
-			for i := range page {
-				request.After[page[i].Partition] = page[i].Seq
-			}
-			return page, nil
-		}
-	}
-	return nil, err
 }
 
 // peekedLine is a message in the output of -o json.

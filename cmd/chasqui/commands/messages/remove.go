@@ -1,14 +1,12 @@
 package messages
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
-	"chasqui/node/rpc"
 )
 
 type removeCommand struct {
@@ -25,8 +23,8 @@ func (*removeCommand) Help() string {
 	return `The message is removed even if it is in flight. Its consumer is not notified, and on a FIFO queue the next
 message of the group is delivered immediately. "chasqui audit" shows who removed the message.
 
-Exit code 3 means that the message is not in the queue. A message in an on-disk backlog cannot be removed until
-consumers have reached it. In that case, or if the queue is too long to search, the exit code is 1.
+The command searches the whole queue, which takes a while if the queue is long. Exit code 3 means that the message is not
+in the queue.
 
 Examples:
 
@@ -36,7 +34,7 @@ Examples:
 
 // Run removes a message.
 func (c *removeCommand) Run(g *cli.Global, m *Command) error {
-	if err := c.Ask(g, c.remove); err != nil {
+	if err := c.remove(g); err != nil {
 		return err
 	}
 	text := "deleted " + c.ID
@@ -47,27 +45,40 @@ func (c *removeCommand) Run(g *cli.Global, m *Command) error {
 		[][]string{{text}})
 }
 
-// remove asks one frontend after the other, until one of them has taken the request.
-func (c *removeCommand) remove(ctx context.Context, admin *access.Admin) error {
-	request := &peek.Removal{Account: c.Account, Queue: c.Queue, ID: c.ID, DeadLetter: c.DeadLetter,
-		Operator: cli.Operator()}
-	err := fmt.Errorf("%w: pass --control", access.ErrNoFrontend)
-	for _, address := range append(cli.Texts(c.Control), admin.Frontends()...) {
-		if err = peek.Remove(ctx, admin.RPC, address, request); err == nil {
-			return nil
-		}
-		var answer *rpc.RemoteError
-		switch answered := errors.As(err, &answer); {
-		case errors.Is(err, rpc.ErrNotSent):
-		case !answered || answer.Code == rpc.CodeUnknownOutcome:
-			return cli.Unknown("the message may or may not have been removed: %w", err)
-		case answer.Code == rpc.CodeNotFound:
-			return cli.NotFound("%s", answer.Message)
-		case answer.Code == rpc.CodeBadRequest:
-			return fmt.Errorf("the message was not removed: %s", answer.Message)
-		default:
-			err = fmt.Errorf("frontend %s may need an upgrade: %w", address, err)
-		}
+// remove acts as an operator, because only the removals of operators are in the audit trail.
+func (c *removeCommand) remove(g *cli.Global) error {
+	missing := cli.NotFound("no such message: queue %s has no message %s", c.Queue, c.ID)
+	id, isID := peek.ParseID(c.ID)
+	if !isID {
+		return missing
 	}
-	return fmt.Errorf("the message was not removed: %w", err)
+	ctx, release := cli.UntilSignal()
+	defer release()
+	inspector := access.InspectAsOperator(g, &c.ClusterFlags, &c.FrontendFlags, c.Account, c.Queue)
+	defer inspector.Close()
+	progress, err := cli.NewProgress(g, "searched")
+	if err != nil {
+		return err
+	}
+	defer progress.Stop()
+
+	take := peek.Take{Action: peek.Delete}
+	if c.DeadLetter {
+		take.Action = peek.DeadLetter
+	}
+	outcomes, err := takeByID(ctx, inspector, showSearch(progress, 0), []string{id.String()}, take)
+	err = errors.Join(err, progress.Clear())
+	outcome, found := outcomes[id.String()]
+	switch {
+	case cli.ExitCode(err, 0) == cli.ExitUnknown, outcome.Status == peek.Done:
+		return err
+	case err != nil:
+		return fmt.Errorf("the message was not removed: %w", err)
+	case !found:
+		return missing
+	case outcome.Status == peek.Skipped:
+		return errors.New("the message was not removed: it is already moving to another queue")
+	default:
+		return fmt.Errorf("the message was not removed: %s", outcome.Reason)
+	}
 }

@@ -22,14 +22,12 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/metadata"
 	"chasqui/node"
-	"chasqui/node/rpc"
 )
 
 type tailCommand struct {
-	Queue                string `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	Count                int    `help:"Number of existing messages to show first, up to 1000." short:"n" default:"10"`
-	cli.ClusterFlags     `embed:""`
-	access.FrontendFlags `embed:""`
+	Queue                 string `arg:"" help:"Name or URL of the queue." complete:"queue"`
+	Count                 int    `help:"Number of existing messages to show first, up to 1000." short:"n" default:"10"`
+	access.InspectorFlags `embed:""`
 }
 
 // Help is shown by chasqui msg tail --help.
@@ -38,7 +36,7 @@ func (*tailCommand) Help() string {
 messages that are deleted between two polls. It reconnects after an outage. Press Ctrl-C to stop. With -o json, it
 prints one message per line.
 
-This command needs a chasqui cluster, because the SQS API cannot read messages without receiving them.
+It needs the same permissions as "chasqui msg peek", and does not work with other SQS services.
 
 Examples:
 
@@ -59,121 +57,130 @@ func (c *tailCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	url, err := m.Connect(0).QueueMeant(ctx, c.Queue)
+	connection := m.Connect(access.InspectorWait)
+	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
 		return err
 	}
-	if !m.ServedBy(g, selected, &c.ClusterFlags) {
-		return cli.Misused("%s cannot show messages without receiving them, unless it is chasqui: in that case, "+
-			"specify its metadata hosts with --metadata or in the context", m.Endpoint)
-	}
-	connect := func() (*access.Admin, error) {
-		return access.Open(g.WithoutLog(), &c.ClusterFlags)
-	}
-	admin, err := connect()
+	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return err
 	}
-	t := tail{admin: admin, connect: connect, frontends: &c.FrontendFlags, out: g.Stdout, form: m.Output,
-		outage:  cli.NewLive(g.Stderr),
-		request: peek.Request{Account: access.AccountOf(*url), Queue: access.QueueName(*url)}}
-	defer func() { t.admin.Close() }()
-	if err = t.begin(ctx, c.Count); err == nil {
+	defer host.Tasks.Stop()
+	inspector := m.Inspect(g, selected, &c.InspectorFlags, connection, *url)
+	defer inspector.Close()
+
+	t := tail{queue: inspector, clock: host.Clock, out: g.Stdout, form: m.Output, outage: cli.NewLive(g.Stderr)}
+	err = t.begin(ctx, c.Count)
+	if err == nil {
 		err = t.follow(ctx)
 	}
-	if errors.Is(err, access.ErrNoFrontend) {
-		return cli.Misused("%w: specify one with --control", err)
-	}
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
 		return nil // the user has seen enough
+	case errors.Is(err, access.ErrOtherService):
+		return cli.Misused("%w", err)
 	}
 	return err
 }
 
 // tail follows a queue.
 type tail struct {
-	admin     *access.Admin
-	connect   func() (*access.Admin, error)
-	frontends *access.FrontendFlags
-	request   peek.Request // knows what has been shown
-	arrived   uint64       // queue.SkipDeferredBit, once there was a message that waits for its time
-	out       io.Writer
-	form      string
-	outage    *cli.Live // says why no messages are seen
+	queue  *access.Inspector
+	clock  node.Clock
+	out    io.Writer
+	form   string
+	outage *cli.Live // says why no messages are seen
+
+	// request asks for the next page. A leaderless queue cannot be followed, so it is scanned again and again, for the
+	// messages that were sent last.
+	request peek.Scan
+	// shown has the send times of those printed messages that a later page may list again.
+	shown map[peek.Address]time.Time
 }
 
-// begin shows the latest messages of each partition, about count in all, and goes on behind them.
+// lateArrivalMax is how long after a newer message a message of a leaderless queue may appear, and still be shown.
+const lateArrivalMax = 2 * time.Second
+
+// begin shows the latest messages, and prepares the request for those after them.
 func (t *tail) begin(ctx context.Context, count int) error {
-	t.request.Most, t.request.Latest = 1, true
-	latest, err := look(ctx, t.admin, t.frontends, &t.request)
+	t.request = peek.Scan{Follow: true, Limit: peek.ScanMax}
+	_, err := t.queue.Scan(ctx, &t.request) // first, so that no message arrives unseen between the two scans
+	if errors.As(err, new(peek.Refusal)) {
+		t.request.Follow = false
+	} else if err != nil {
+		return err
+	}
+	latest, _, err := (&search{queue: t.queue}).collect(ctx, peek.Scan{Newest: true}, max(1, count))
 	if err != nil {
 		return err
 	}
-	t.request.Latest = false
-	for i := range latest {
-		if queue.IsDeferred(latest[i].Seq) { // no other is there
-			t.request.After[latest[i].Partition] = 0
-			continue
-		}
-		each := uint64((count + len(latest) - 1) / len(latest))
-		t.request.After[latest[i].Partition] = latest[i].Seq - min(each, latest[i].Seq)
-	}
-	return nil
-}
 
-// look returns the next messages. Those that wait for their time are left out until they are due.
-func (t *tail) look(ctx context.Context) ([]peek.Message, error) {
-	shown := maps.Clone(t.request.After)
-	for partition := range t.request.After {
-		t.request.After[partition] |= t.arrived
-	}
-	found, err := look(ctx, t.admin, t.frontends, &t.request)
-	found = slices.DeleteFunc(found, func(m peek.Message) bool {
-		if queue.IsDeferred(m.Seq) {
-			t.arrived = queue.SkipDeferredBit // hosts of earlier versions have no such messages, and do not know this
-			shown[m.Partition] += 0           // so that the next look says it of this partition too
-			return true
+	t.shown = map[peek.Address]time.Time{}
+	for i, m := range slices.Backward(latest) {
+		if !t.request.Follow && !m.Sent.Before(t.request.Since) {
+			t.request.Since = m.Sent.Add(time.Millisecond)
 		}
-		shown[m.Partition] = m.Seq
-		return false
-	})
-	t.request.After = shown
-	return found, err
+		if i < count && m.Schedule == "" {
+			t.shown[m.Address] = m.Sent
+			err = errors.Join(err, t.show(&m))
+		}
+	}
+	return err
 }
 
 // follow shows messages until ctx ends or the queue is deleted.
 func (t *tail) follow(ctx context.Context) error {
-	t.request.Most = peekMax
 	for {
-		found, err := t.look(ctx)
+		page, err := t.queue.Scan(ctx, &t.request)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, peek.ErrNoQueue):
-			return cli.NotFound("queue %s was deleted", t.request.Queue)
+		case cli.ExitCode(err, 0) == cli.ExitNotFound:
+			return cli.NotFound("queue %s was deleted", t.queue.Queue())
+		case errors.As(err, new(peek.Refusal)):
+			return err
 		case err != nil:
-			err = t.outage.Show("cannot read messages: " + rpc.Reason(err) + "; retrying")
-			// The hosts of a cluster on this machine may have other addresses after a restart.
-			if admin, err := t.connect(); err == nil {
-				t.admin.Close()
-				t.admin = admin
-			}
+			err = t.outage.Show("cannot read messages: " + err.Error() + "; retrying")
 		default:
-			err = t.outage.Clear()
-		}
-		for i := range found {
-			err = errors.Join(err, t.show(&found[i]))
+			err = errors.Join(t.outage.Clear(), t.showNew(page))
 		}
 		if err != nil {
 			return err
 		}
-		if len(found) > 0 {
-			continue // there may be more
+		if page != nil && !page.Done {
+			continue
 		}
-		if err := node.Wait(ctx, t.admin.Host.Clock, tailInterval); err != nil {
+		if err := node.Wait(ctx, t.clock, tailInterval); err != nil {
 			return err
 		}
 	}
+}
+
+// showNew shows those messages of a page that have not been shown.
+func (t *tail) showNew(page *peek.Page) error {
+	for i := range page.Messages {
+		m := &page.Messages[i]
+		if _, isShown := t.shown[m.Address]; isShown {
+			continue
+		}
+		if !t.request.Follow {
+			t.shown[m.Address] = m.Sent
+		}
+		if err := t.show(m); err != nil {
+			return err
+		}
+	}
+	if page.Done && !t.request.Follow {
+		t.request.Cursor = ""
+		for _, sent := range t.shown {
+			if since := sent.Add(-lateArrivalMax); since.After(t.request.Since) {
+				t.request.Since = since
+			}
+		}
+		maps.DeleteFunc(t.shown, func(_ peek.Address, sent time.Time) bool { return sent.Before(t.request.Since) })
+	}
+	return nil
 }
 
 func (t *tail) show(m *peek.Message) error {
