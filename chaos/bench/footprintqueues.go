@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strconv"
@@ -91,10 +92,16 @@ func (r *footprintRun) fillQueues(queues, batchSize, batches int) ([]string, err
 func (r *footprintRun) visitQueues(urls []string) error {
 	result, err := r.sqs.API.Each("visit", queueClients, len(urls), func(int) {}, func(i int, call load.Call) error {
 		response, err := call("ReceiveMessage", fmt.Appendf(nil, `{"QueueUrl":%s,"VisibilityTimeout":3600}`, urls[i]))
-		if err == nil && len(load.Handles(response)) == 0 {
-			return errors.New("the response has no message")
+		if err != nil || len(load.Handles(response)) > 0 {
+			return err
 		}
-		return err
+		// Receives that have timed out may have taken all messages.
+		response, err = call("GetQueueAttributes",
+			fmt.Appendf(nil, `{"QueueUrl":%s,"AttributeNames":["ApproximateNumberOfMessages"]}`, urls[i]))
+		if err != nil || bytes.Contains(response, []byte(`"ApproximateNumberOfMessages":"0"`)) {
+			return err
+		}
+		return fmt.Errorf("%s delivers no message, although it has some: %s", urls[i], response)
 	})
 	r.note("receives that failed or were empty", float64(result.Errors), "", 0)
 	r.note("peak memory with a receive from each", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(len(urls))+burstMiB)
