@@ -59,8 +59,8 @@ has forgotten its votes and messages. Never start a host on a copy of a data dir
 Some types of queue need extra memory. A consumer group keeps the header of each message that it has prefetched from
 its log queue. An atMostOnce queue keeps a message's body in memory whenever it keeps the header.
 
-Short backlogs stay in memory until half of --max-memory is used. Each partition may keep up to 256 KiB, an atMostOnce
-queue ten messages, and a log queue or a topic up to 3 MiB.
+Waiting messages beyond 16 MiB per host move to disk, beginning with the queues that have been idle longest. Even above
+that, a partition with requests in the last second may keep up to 256 KiB, and a log queue or a topic up to 3 MiB.
 
 The host reserves disk space, so that it can keep working on a full disk. On btrfs, it sets chattr +C on its files for
 this purpose, which turns off btrfs's compression and checksums for them. chasqui has its own checksums.
