@@ -231,3 +231,43 @@ func TestAnAccessKeyOrAnOperatorsKeyIsEnough(t *testing.T) {
 		require.Equal(d, "moved 2 to q", d.Run("dlq redrive dead --where currency=CHF"+ann))
 	})
 }
+
+func TestChangedDeadLettersReturnToTheirConsumerGroupAlone(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startSpilling(d)
+		d.Run("queue create sales -a ChasquiRetention=log")
+		d.Run("queue create taxes -a ChasquiLog=sales --dlq dead --max-receives 1")
+		d.Run("queue create audit -a ChasquiLog=sales")
+		d.Run("msg send sales " + orders(0, 40))
+		awaitMessages(d, "dead", 40, func() { d.Run("msg receive taxes -n 40 --visibility 1s") })
+
+		require.Equal(d, "moved 20 to taxes", d.Run("dlq redrive dead --where currency=CHF --set currency=EUR --detach"))
+		awaitMessages(d, "taxes", 20, func() {})
+		for queue, want := range map[string]int{"taxes": 20, "audit": 0, "sales": 0} {
+			require.Len(d, messagesOf(d, "msg peek -n 1000 --grep currency=EUR "+queue), want, queue)
+		}
+	})
+}
+
+func TestALongDelayCanBeCancelledAndIsTailedWhenDue(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startSpilling(d)
+		d.Run("queue create q -a ChasquiMaximumDelay=365d")
+		far := messagesOf(d, "msg send q --delay 90d "+orders(0, 100))
+		d.Run("msg send q soon --delay 2m")
+		d.Run("msg send q now")
+		time.Sleep(time.Minute)
+		require.Equal(d, "cancelled 2", d.Run("msg cancel q "+far[0].ID+" "+far[70].ID))
+		d.Run("msg remove q " + far[71].ID)
+		require.Len(d, messagesOf(d, "msg peek q -n 1000"), 99)
+
+		out := startTail(d, "q -n 1")
+		require.Regexp(d, `^.* now\n$`, out.String())
+		time.Sleep(time.Minute)
+		d.Run("msg receive q")
+		time.Sleep(drill.Step)
+		d.Run("queue delete q --admin --final")
+		d.Stop("tail")
+		require.Regexp(d, `^.* now\n.* soon\n$`, out.String())
+	})
+}

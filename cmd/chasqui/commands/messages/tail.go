@@ -34,7 +34,7 @@ type tailCommand struct {
 func (*tailCommand) Help() string {
 	return `Tailing changes nothing, and does not affect consumers. The command polls twice per second, so it misses
 messages that are deleted between two polls. It reconnects after an outage. Press Ctrl-C to stop. With -o json, it
-prints one message per line.
+prints one message per line. A message with a long delay appears at the first send or receive after it is due.
 
 It needs the same permissions as "chasqui msg peek", and does not work with other SQS services.
 
