@@ -135,7 +135,7 @@ func inspect[Q, A any](ctx context.Context, in *Inspector, action string, method
 	case isDecided(operatorErr):
 		in.connection = nil
 		err = operatorErr
-	case !errors.Is(operatorErr, ErrNoFrontend) && !errors.Is(operatorErr, errOldFrontend):
+	case !errors.Is(operatorErr, ErrNoFrontend) && !errors.Is(err, errOldFrontend):
 		err = fmt.Errorf("%w; as an operator: %v", err, operatorErr)
 	}
 	return response, lost || lostAgain, err
@@ -172,8 +172,9 @@ func callAsOperator[Q, A any](ctx context.Context, in *Inspector, method peek.Op
 			return response, lost, err
 		case errors.Is(err, peek.ErrNoQueue):
 			return nil, lost, cli.NotFound("account %s has no queue %s", in.account, in.name)
-		case responded && remote.Code == rpc.CodeUnknownMethod:
-			err = fmt.Errorf("%s: %w", address, errOldFrontend)
+		case responded && (remote.Code == rpc.CodeUnknownMethod || remote.Code == rpc.CodeForbidden):
+			// A host that checks permissions forbids the methods that it does not know.
+			err = fmt.Errorf("%w: the frontend may need an upgrade", err)
 		case responded:
 			lost = lost || remote.Code == rpc.CodeUnknownOutcome
 		default:
