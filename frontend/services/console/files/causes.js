@@ -63,8 +63,9 @@ export function deadLetterPage(view, account, name) {
     draw(queue) {
       const up = html`<p class="up"><a href="/console/dead-letters">Dead letters</a></p>`;
       if (!queue) return html`${up}<h1>${name}</h1>`;
-      if (stage !== stageOf(queue)) queueMicrotask(look);
-      stage = stageOf(queue);
+      const present = `${stageOf(queue)} ${total(queue) === 0}`; // the last messages that were sent back leave a moment later
+      if (stage !== present) queueMicrotask(look);
+      stage = present;
       const messages = sample?.messages ?? [], groups = grouped(messages, by);
       const selected = () => messages.filter((m) => chosen.has(m.id)).reverse(); // the oldest first
       return html`${up}<div class="head"><h1>${name}</h1><span class="buttons">

@@ -74,8 +74,8 @@ export function messageList(view, account, name) {
           <select name="newest" aria-label="Order" @change=${(event) => event.target.form.requestSubmit()}>
             ${[['', 'oldest first'], ['1', 'newest first']].map(option)}</select>
           <label>sent since <input type="datetime-local" name="since" .value=${since}></label>
-          <button>Search</button></form><button disabled=${asking} @click=${refresh}>Refresh</button>
-          <a class="button" download href=${`/console/api/file?${address}&${new URLSearchParams(terms())}`} title="One JSON object per line. Messages that cannot be decrypted are skipped. chasqui msg send --exported sends them again.">Download</a></div>
+          <button>Search</button></form><span class="buttons"><button disabled=${asking} @click=${refresh}>Refresh</button>
+          <a class="button" download href=${`/console/api/file?${address}&${new URLSearchParams(terms())}`} title="One JSON object per line. Messages that cannot be decrypted are skipped. chasqui msg send --exported sends them again.">Download</a></span></div>
         <p class="wrong" role="alert">${wrong || (found ? gaps(found) : '')}</p>${found?.searched ? progress(all) : html`<p class="soft">Viewing messages does not count as a receive.</p>`}
         ${found?.messages.length ? html`<table class="messages"><thead><tr><th>Message</th><th class="state">State</th><th class="age">Sent</th><th class="receives">Received</th>${queue.fifo ? html`<th class="group">Group</th>` : ''}</tr></thead>
           <tbody>${each(found.messages, (m) => m.id, (m) => html`<tr><td class="body"><a href=${`/console/queues/${queue.account}/${queue.name}/${m.address}`}>${m.locked ? '(cannot be decrypted)' : m.body || '(empty)'}</a></td>
