@@ -212,6 +212,13 @@ func (a *audit) recordEffects(e *Applied, c *appliedCommand) {
 			key := delivery{m.id, int(m.receiveCount + stored.earlierReceives)}
 			a.delivered[key] = append(a.delivered[key], e.Seen)
 		}
+	case "take": // it also completes the delete of a message on disk
+		for i, chosen := range c.chosen {
+			if chosen.action == takeDelete && i < len(c.handleCodes) && c.handleCodes[i] == "ok" {
+				id := a.storedAt(c.partition, chosen.seq).id
+				a.deleted[id] = append(a.deleted[id], e.Seen)
+			}
+		}
 	case "delete":
 		for i, handle := range c.handles {
 			if i < len(c.handleCodes) && c.handleCodes[i] == "ok" {

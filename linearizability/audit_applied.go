@@ -40,6 +40,7 @@ type appliedCommand struct {
 	sends     []appliedMsg     // "send"
 	receive   appliedReceive   // "receive"
 	handles   []appliedMsg     // "delete", "visibility"
+	chosen    []appliedChosen  // "take"
 	transfer  appliedTransfer  // "transfer"
 	settle    appliedSettle    // "settle"
 	task      appliedMoveTask  // "move-task"
@@ -60,9 +61,9 @@ type appliedCommand struct {
 
 	// The output.
 	results           []appliedMsg  // "send", "receive", "fetch": one result for each message
-	handleCodes       []string      // "delete", "visibility": one result code for each handle
+	handleCodes       []string      // "delete", "visibility", "take": one result code for each message
 	tasks             []appliedTask // "move-task": the list of tasks
-	marked            []appliedMove // "receive", "visibility", "move-task": messages marked to move to another queue
+	marked            []appliedMove // "receive", "visibility", "move-task", "take": messages marked to move
 	spilledOrReloaded []uint64      // "fold", "unfold": messages that were spilled to disk, or reloaded
 	evicted           []uint64      // messages whose bodies were moved to disk
 	inlined           []uint64      // messages whose bodies came back into memory

@@ -180,7 +180,8 @@ func (s *naiveSlot) apply(atMs int64, c *appliedCommand) error {
 	}
 	err := s.execute(c)
 	// The session remembers neither rejections nor reads, so their retries are executed again.
-	rejections := []string{"need-settings", "stale-settings", "overloaded", "bad-command", "elsewhere", "withheld"}
+	rejections := []string{"need-settings", "stale-settings", "overloaded", "bad-command", "elsewhere", "withheld",
+		"relocated"}
 	if !slices.Contains(rejections, c.code) && c.task.operation != taskList {
 		session.results[c.sessionSeq] = c
 	}
@@ -269,8 +270,8 @@ func want(code, expected string) error {
 // execute executes a command that is not a retry, and returns an error if its result is wrong.
 func (s *naiveSlot) execute(c *appliedCommand) error {
 	switch c.code {
-	case "overloaded", "bad-command", "withheld":
-		return nil // rejected without any effect, because of a limit or a running backup
+	case "overloaded", "bad-command", "withheld", "relocated":
+		return nil // rejected without any effect, because of a limit, a running backup or a recent spill
 	}
 	if err := s.checkBackupPause(c); err != nil {
 		return err
@@ -408,6 +409,8 @@ func (s *naiveSlot) executeRequest(p *naivePartition, c *appliedCommand) error {
 		})
 		moveErr := s.markFailed(p, c)
 		return cmp.Or(changeErr, moveErr)
+	case "take":
+		return s.take(p, c)
 	case "transfer":
 		return p.transfer(p.timeMs, c)
 	case "fetch":

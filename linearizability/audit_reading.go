@@ -89,6 +89,15 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 			c.handles = append(c.handles, m)
 		}
 		return
+	case "take":
+		for _, entry := range entries {
+			var m appliedChosen
+			rest := r.scanPrefix(entry, "seq", &m.seq, "action", &m.action, "states", &m.states, "id", &m.id)
+			m.replaced = len(rest) > 0
+			r.requireEnd(r.scanOptional(rest, "group", &m.group))
+			c.chosen = append(c.chosen, m)
+		}
+		return
 	case "fetch":
 		for _, entry := range entries {
 			c.fetch.read(r, entry)
@@ -248,7 +257,7 @@ func (c *appliedCommand) readOutput(r *appliedReader, entry []string) {
 		var m appliedMsg
 		r.scanAll(entry, "id", &m.id, "seq", &m.seq, "receive", &m.receiveCount)
 		c.results = append(c.results, m)
-	case "delete", "visibility":
+	case "delete", "visibility", "take":
 		c.handleCodes = append(c.handleCodes, entry[0])
 	case "move-task":
 		var t appliedTask

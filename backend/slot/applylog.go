@@ -103,6 +103,9 @@ func (t *appliedText) input(c *queue.Command) {
 		for i := range c.Take.Messages {
 			m := &c.Take.Messages[i]
 			t.entry("seq", m.Seq, "action", uint64(c.Take.Action), "states", uint64(c.Take.States), "id", m.MessageID[:])
+			if m.Replacement != nil {
+				t.fieldIf(true, "group", m.Replacement.Group)
+			}
 		}
 	case queue.KindTransfer:
 		t.transfer(c.Transfer)

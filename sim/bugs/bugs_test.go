@@ -38,7 +38,7 @@ var otherRules = []string{
 	"replicas-catch-up", "hosts-ready", "earlier-refused", "level-rises", "indexes-true", "canary", "stolen-key",
 	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
 	"backup-remains", "backups-resume", "clock-returns",
-	"old-copy-stops", "adoption-keeps", "declared-queues-exist",
+	"old-copy-stops", "adoption-keeps", "declared-queues-exist", "scanned-once", "taken-once",
 }
 
 func catalogue(t *testing.T) []Bug {

@@ -140,6 +140,9 @@ var ruleWords = map[string]string{
 		"and must report a time that stays ahead.",
 	"adoption-keeps": "The adoption of a data directory of chasqui dev must complete after any crash, " +
 		"and must keep every acknowledged message.",
+	"scanned-once": "A scan must list each message of its queue once, wherever it is stored, and none that was taken.",
+	"taken-once": "A message that an operator takes must leave its queue, and arrive exactly once if it moves. " +
+		"The other messages must stay as they are.",
 	"declared-queues-exist": "A machine that says that it is ready must have its declared queues with their settings, " +
 		"and a restart must lose none of their messages.",
 	"old-copy-stops": "A machine with its disk from before the growth to three machines must exit when it meets " +

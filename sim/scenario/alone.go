@@ -26,7 +26,7 @@ const (
 // aloneFeatures are the features of clusters and operators that a seed with one machine keeps.
 var aloneFeatures = []string{"serve", "host-keys", "backlog", "stored-bodies", "access-keys", "migrations",
 	"rebalancing", "small-limits", "small-memory", "mistakes", earlySpillName, scheduledBackupsName,
-	declaredQueuesName}
+	declaredQueuesName, takesName}
 
 // Alone reports whether the cluster begins with one machine of "chasqui serve --alone".
 func (t *Topology) Alone() bool { return t.Together && t.Metadata == 1 }

@@ -8,6 +8,8 @@ import (
 
 const adoptionName, declaredQueuesName = "adoption", "declared-queues"
 
+const takesName = "takes"
+
 // features has what a seed can add to a plain cluster under load, in the order of the draw. A row sees what the rows
 // above it have drawn. A new row with a stream of its own leaves the other draws of all seeds as they are.
 var features = []feature{
@@ -196,4 +198,6 @@ var features = []feature{
 		fits: func(s *Scenario) bool {
 			return s.Topology.Alone() && s.Topology.Consoles > 0 && !slices.Contains(s.Kinds(), Growth)
 		}}),
+	namedWorkload(feature{name: takesName, about: "an operator scans a backlog, and deletes or moves messages in it",
+		chance: 0.3, needs: "no release, which has no take", fits: func(s *Scenario) bool { return !s.hasRelease() }}),
 }

@@ -103,6 +103,9 @@ func whyApart(a, b string) string {
 	if needsServe(b) && !needsServe(a) {
 		return whyApart(b, a)
 	}
+	if (a == takesName && b == "release") || (a == "release" && b == takesName) {
+		return "a release has no take"
+	}
 	if needsServe(a) && b == "release" {
 		return "the simulated binary of a release has no knobs and no --queues"
 	}

@@ -71,6 +71,8 @@ var turns = []turn{
 	{features: []string{scheduledBackupsName}},
 	// declared-queues-exist, adoption-keeps
 	{features: []string{declaredQueuesName, adoptionName}, tune: (*drawer).stopLeaders},
+	// scanned-once, taken-once
+	{features: []string{takesName, "backlog"}, tune: (*drawer).stopLeaders},
 }
 
 // turnOf returns the turn of a small seed, or nil.

@@ -86,7 +86,8 @@ func (c *Trail) Check() error {
 			made++
 		}
 		queue := e.RequestParameters.QueueName
-		hasPrefix := strings.HasPrefix(queue, workload.EpisodePrefix) || strings.HasPrefix(queue, cluster.DeclaredPrefix)
+		hasPrefix := slices.ContainsFunc([]string{workload.EpisodePrefix, cluster.DeclaredPrefix, cluster.TakesPrefix},
+			func(prefix string) bool { return strings.HasPrefix(queue, prefix) })
 		if slices.Contains(unknown, queue) || hasPrefix { // topics name none
 			continue
 		}

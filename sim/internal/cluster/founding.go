@@ -25,6 +25,8 @@ const (
 	ReadyPrefix = "chasqui is ready at "
 	// DeclaredPrefix begins the names of the queues that machines create from their queue files.
 	DeclaredPrefix = "declared-"
+	// TakesPrefix begins the names of the queues from and to which the workload "takes" moves messages.
+	TakesPrefix = "takes-"
 	// tokenPause is how long the others wait before they look for the token again.
 	tokenPause = 100 * time.Millisecond
 )

@@ -120,6 +120,10 @@
 // says that it is ready, in its output or at /readyz, it must have these queues with their settings. Their messages
 // must survive the restarts. It declares no topics, does not use --compat, and ends before the finales.
 //
+// Takes (takes.go) scans a queue of its own while hosts fail, and deletes, moves or changes messages in it. A scan must
+// show each waiting message once, a moved message must arrive once, and consumers must get what a scan shows. It
+// deletes no destination, moves nothing back to an origin, and does not run beside a release.
+//
 // Old copy (oldcopy.go) gives the first machine its disk from before the growth to three machines. It must exit within
 // 30 s, and must not start again. No client uses the machine meanwhile.
 //
