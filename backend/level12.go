@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -117,19 +117,27 @@ func isUnknownMethod(err error) bool {
 	return ok && (remote.Code == rpc.CodeUnknownMethod || remote.Code == rpc.CodeForbidden)
 }
 
+// leaderIsOld reports whether the leader of a slot is known to have a binary of level 12.
+func (c *Client) leaderIsOld(slot uint16) bool {
+	address, _ := c.topology.SlotLeader(slot)
+	levels, connected := c.rpc.Supports(address)
+	return connected && levels.Newest < feature.Takes
+}
+
 // peekPosition marks a ScanPosition whose Seq is the cursor of a peek, as its LogSeq. Such a scan continues with peeks.
 const peekPosition = 1<<64 - 1
 
 // scanByPeek returns a page of a scan from a host of level 12.
 func (r reader) scanByPeek(ctx context.Context, slot uint16, id queue.PartitionID,
 	query *queue.ScanQuery) (*queue.ScanPage, error) {
-	begun := query.After.Seq != 0 || query.After.LogAddress != 0
-	if query.Newest || (begun && query.After.LogSeq != peekPosition) {
-		return nil, fmt.Errorf("scan slot %d: %w", slot, ErrUpgrading)
-	}
 	after := query.After.Seq
-	if query.Class == queue.Recurring {
-		after = max(after, peekDeferred-1)
+	isScanPosition := query.After.LogSeq != peekPosition
+	onlyDeferred := query.Class == queue.Deferred || query.Class == queue.Recurring
+	switch begun := after != 0 || query.After.LogAddress != 0; {
+	case query.Newest, begun && isScanPosition && !onlyDeferred:
+		return nil, fmt.Errorf("scan slot %d: %w", slot, ErrUpgrading)
+	case isScanPosition && onlyDeferred:
+		after |= peekDeferred
 	}
 	response, err := callMethod(ctx, r, PeekRPC, slot, &PeekRequest{slot, id, after, queue.ScanMax})
 	if err != nil {
@@ -155,12 +163,12 @@ func (r reader) scanByPeek(ctx context.Context, slot uint16, id queue.PartitionI
 			page.Messages = append(page.Messages, scanned)
 		}
 	}
-	inMemoryOnly := slices.Contains([]queue.MessageClass{queue.Recurring, queue.Received}, query.Class)
+	inMemoryOnly := query.Class == queue.Recurring || query.Class == queue.Received
 	switch {
 	case inMemoryOnly && id.HasLeader() && page.Next.Seq >= peekInLog:
 		page.Done = true
 	case len(response.Found) > 0:
-	case inMemoryOnly || !id.HasLeader() || after >= peekVisibleOnDisk:
+	case inMemoryOnly || onlyDeferred || !id.HasLeader() || after >= peekVisibleOnDisk:
 		page.Done = true
 	default:
 		page.Next.Seq = peekVisibleOnDisk

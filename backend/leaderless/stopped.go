@@ -117,7 +117,7 @@ func (s *Stopped) EachWithoutSettings(visit func(id uint64, found []queue.Peeked
 func (s *Stopped) each(q *contents, visit func([]queue.Peeked) error) error {
 	for after, more := Dot(0), true; more; {
 		var found []queue.Peeked
-		found, more = q.peek(after, queue.PeekMax, s.UpTo.UnixMilli())
+		found, more = q.peek(after, queue.ScanMax, s.UpTo.UnixMilli())
 		if err := visit(found); err != nil {
 			return err
 		}

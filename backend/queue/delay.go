@@ -22,9 +22,8 @@ const noDelay = 0
 // BeforeDeferred is the cursor with which Peek starts at the deferred messages.
 const BeforeDeferred = deferredSeqBit - 1
 
-// IsDeferred reports whether a sequence number from Peek belongs to a deferred message in memory.
-// Higher numbers, from NotLoadedBit on, stand for messages that are not in memory (inspect_peek.go).
-func IsDeferred(seq uint64) bool { return seq > BeforeDeferred && seq < NotLoadedBit }
+// IsDeferred reports whether a sequence number from a scan of a queue with a leader belongs to a deferred message.
+func IsDeferred(seq uint64) bool { return seq > BeforeDeferred && seq < notLoadedBit }
 
 // deferred reports whether the message is deferred.
 func (m *message) deferred() bool { return m.seq >= deferredSeqBit }

@@ -79,7 +79,7 @@ type ScanPosition struct {
 	// Seq is the message.assignedSeq that the scan has reached, or 0.
 	Seq uint64
 	// LogAddress and LogSeq identify the latest message that the scan has listed directly from a message log. They are the
-	// message's artificial sequence number (NotLoadedBit), and its sequence number in the log. Both may be 0.
+	// message's artificial sequence number (notLoadedBit), and its sequence number in the log. Both may be 0.
 	LogAddress, LogSeq uint64
 	// StartedMs is the replicated time of the first page.
 	StartedMs int64

@@ -6,7 +6,7 @@ import (
 )
 
 // This file is the part of a scan (inspect_scan.go) that lists the messages which a partition has not yet loaded from
-// its message log (log.go). They have artificial sequence numbers: NotLoadedBit plus their offset.
+// its message log (log.go). They have artificial sequence numbers: notLoadedBit plus their offset.
 //
 // The partition may load messages between two pages, which gives them real sequence numbers. The scan then finds them
 // among the partition's own messages. It recognizes those that it has listed before by their numbers in the log.
@@ -72,7 +72,7 @@ func (b *pageBuilder) scanLog() (done bool, err error) {
 // nextLogOffset returns the offset of the message that the scan lists next. It may be outside of the log.
 func (b *pageBuilder) nextLogOffset() int64 {
 	address := b.page.Next.LogAddress
-	reached := int64(address &^ NotLoadedBit)
+	reached := int64(address &^ notLoadedBit)
 	switch {
 	case address == 0 && b.query.Newest:
 		return b.p.log.offsetBefore(b.p.log.end())
@@ -88,7 +88,7 @@ func (b *pageBuilder) nextLogOffset() int64 {
 // readLogSegment returns the unread messages of a segment from offset on, in the order of the scan.
 func (b *pageBuilder) readLogSegment(seg *segment, offset int64) (unread []candidate, err error) {
 	inSegment := func(seq uint64) bool {
-		index := int64(seq^NotLoadedBit) - seg.position
+		index := int64(seq^notLoadedBit) - seg.position
 		return index >= 0 && index < int64(seg.messages)
 	}
 	hasSeqs := len(b.query.Seqs) == 0 || slices.ContainsFunc(b.query.Seqs, inSegment)
@@ -109,7 +109,7 @@ func (b *pageBuilder) readLogSegment(seg *segment, offset int64) (unread []candi
 	err = b.p.eachRecord(records, func(index int, m *message) {
 		if at := seg.position + int64(index); at >= first && at <= last {
 			m.content.fromLog = &logIdentity{seq: m.seq, sentMs: m.sentMs}
-			m.seq = NotLoadedBit | uint64(at)
+			m.seq = notLoadedBit | uint64(at)
 			unread = append(unread, candidate{message: *m})
 		}
 	})
@@ -125,8 +125,8 @@ func (b *pageBuilder) skipLogSegment(seg *segment) {
 	if !b.query.Newest {
 		last += int64(seg.messages) - 1
 	}
-	b.page.Next.LogAddress = NotLoadedBit | uint64(last)
+	b.page.Next.LogAddress = notLoadedBit | uint64(last)
 }
 
 // IsOnlyInLog reports whether a scan of a queue with a leader has listed the message directly from a message log.
-func (m *Message) IsOnlyInLog() bool { return m.Seq&NotLoadedBit != 0 }
+func (m *Message) IsOnlyInLog() bool { return m.Seq&notLoadedBit != 0 }

@@ -391,3 +391,40 @@ func TestACancelledMoveKeepsTheOrderOfAGroupOnDisk(t *testing.T) {
 	require.Equal(t, "abcdef", received)
 	require.Empty(t, slices.Collect(b.Segments().All()))
 }
+
+func TestAScanChangesNothing(t *testing.T) {
+	m := furnishedFully()
+	before, digest := snapshotOf(t, m), m.Digest()
+	var bodies, states []string
+	for _, found := range scanState(t, m, PartitionID{Queue: 4}, ScanQuery{}, m.nowMs) { // has messages that move
+		var decoded Scanned
+		require.NoError(t, msgpack.Decode(msgpack.Encode(&found), &decoded))
+		found.SizeBytes = 0 // it does not travel
+		require.Equal(t, found, decoded)
+		bodies = append(bodies, string(found.Body))
+		states = append(states, found.State.String())
+	}
+	require.Equal(t, []string{"goes", "stays"}, bodies)
+	require.Equal(t, []string{"moving", "in flight"}, states)
+	require.Empty(t, scanState(t, m, PartitionID{Queue: 5}, ScanQuery{}, m.nowMs), "the queue is deleted")
+	require.Equal(t, before, snapshotOf(t, m))
+	require.Equal(t, digest, m.Digest())
+}
+
+func TestAPageIsBounded(t *testing.T) {
+	m := NewState()
+	m.ApplyCommand(1, &Command{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: 60_000}})
+	for _, size := range []int{ScanBytesMax + 1, 10, ScanBytesMax / 2, ScanBytesMax / 2} {
+		m.ApplyCommand(1, &Command{SettingsVersion: 1, Kind: KindSend, Sends: []Send{{Body: make([]byte, size)}}})
+	}
+	var pages []int
+	query := &ScanQuery{Limit: ScanMax}
+	for done := false; !done; {
+		page, err := m.Scanner(PartitionID{}, 1).Page(query, nil)
+		require.NoError(t, err)
+		pages = append(pages, len(page.Messages))
+		query.After = page.Next
+		done = page.Done
+	}
+	require.Equal(t, []int{1, 2, 1}, pages)
+}

@@ -120,9 +120,9 @@ const (
 	// search of an unlocked group. They stop when fifoSearchMax messages are waiting. After that, only the leader loads
 	// segments, if memory allows.
 	fifoSearchMax = 16_384
-	// NotLoadedBit is set in the artificial sequence numbers that Peek gives to messages that are only in the log. The
+	// notLoadedBit is set in the artificial sequence numbers that a scan gives to messages that are only in the log. The
 	// other bits are the offset.
-	NotLoadedBit = 1 << 52
+	notLoadedBit = 1 << 52
 )
 
 // messageLog is one partition's part of a log.

@@ -25,17 +25,6 @@ const (
 	// first message is due; and the lowest positionNumberBits bits of its number.
 	delayedPositionBit = 1 << 42
 	positionNumberBits = 10
-
-	// Peek (inspect_peek.go) lists messages in pages, and uses sequence numbers as cursors. It gives the messages in
-	// delayed segments artificial sequence numbers. Such a number has three parts, from high to low bits: the marker
-	// DelayedSegmentBits, the segment's position, and the message's index in the segment. The index takes segmentIndexBits
-	// bits.
-	DelayedSegmentBits = NotLoadedBit | deferredSeqBit
-	segmentIndexBits   = 9
-
-	// inSegmentBit is set in the Handle.Receive that Peek reports for such a message. The other bits are the number of the
-	// segment, which must be reloaded before the message can be deleted.
-	inSegmentBit = 1 << 31
 )
 
 // Delayed reports whether the segment has delayed messages. OldestMs and NewestMs are then due times. Positions from
@@ -141,49 +130,4 @@ func (p *partition) spilledExpired(l *segmentList, number uint64, m *message, no
 	default:
 		return p.expired(m, nowMs)
 	}
-}
-
-// delayedPeekSeq returns the artificial sequence number for the message at the given index of a delayed segment, which
-// has the given position.
-func delayedPeekSeq(position int64, index int) uint64 {
-	return DelayedSegmentBits | uint64(position&^delayedPositionBit)<<segmentIndexBits | uint64(index)
-}
-
-// delayedPeekPosition returns the position that delayedPeekSeq has encoded in seq.
-func delayedPeekPosition(seq uint64) int64 {
-	return delayedPositionBit | int64((seq&^DelayedSegmentBits)>>segmentIndexBits)
-}
-
-// peekDelayed lists the messages in delayed segments, for State.Peek. It calls add with each message that follows the
-// cursor afterSeq, until add returns false.
-//
-// If it needs a segment that is not in memory, it stops and returns that segment as missing. The caller reads the
-// segment from disk, and passes it as fromDisk to the next call. Otherwise fromDisk is nil.
-func (p *partition) peekDelayed(afterSeq uint64, nowMs int64, fromDisk *Segment, add peekVisitor) (missing *Segment) {
-	nextSeq := max(afterSeq+1, DelayedSegmentBits)
-	if fromDisk != nil { // the previous call found nothing before this segment
-		nextSeq = max(nextSeq, delayedPeekSeq(fromDisk.Position, 0))
-	}
-	from := segment{position: delayedPeekPosition(nextSeq)}
-	p.spilledDelayed.closed.AscendGreaterOrEqual(from, func(seg segment) bool {
-		if delayedPeekSeq(seg.position, seg.messages-1) < nextSeq {
-			return true
-		}
-		var stored []message
-		stored, missing = p.peekSegment(&seg, fromDisk)
-		for i := range stored {
-			m := stored[i]
-			handle := Handle{Seq: m.seq, Receive: inSegmentBit | uint32(seg.number)}
-			expired := p.spilledExpired(p.spilledDelayed, seg.number, &m, nowMs)
-			m.seq = delayedPeekSeq(seg.position, i)
-			if expired || m.seq < nextSeq {
-				continue
-			}
-			if !add(&m, handle) {
-				return false
-			}
-		}
-		return stored != nil // stops at a segment that must be read first, or that is damaged
-	})
-	return missing
 }

@@ -37,12 +37,8 @@ func TestOverdueMessagesOnTheDiskDoNotExpire(t *testing.T) {
 	state, disk := farState(t, 4)
 	state.AdvanceTime(5000 * hourMs)
 	records := func(run *Segment) ([]byte, error) { return disk[run.ID], nil }
-	exported := 0
-	require.NoError(t, state.PeekSpilled(PartitionID{Queue: 1}, 0, records, func(found []Peeked) error {
-		exported += len(found)
-		return nil
-	}))
-	require.Equal(t, 4, exported)
+	scanner := func() *Scanner { return state.Scanner(PartitionID{Queue: 1}, 0) }
+	require.Len(t, scanAll(t, ScanQuery{Limit: ScanMax}, scanner, records), 4)
 
 	captured, saved := state.CaptureStopped(), 0
 	for next := (&CaptureCursor{}); next != nil; {
@@ -51,25 +47,6 @@ func TestOverdueMessagesOnTheDiskDoNotExpire(t *testing.T) {
 		saved, next = saved+len(part.Messages), part.Next
 	}
 	require.Equal(t, 4, saved)
-}
-
-func TestALookAtMessagesOnTheDiskReadsEachSegmentOnce(t *testing.T) {
-	state, disk := farState(t, 10)
-	found, reads := 0, 0
-	for after := uint64(0); ; {
-		page, missing := state.PeekStored(PartitionID{Queue: 1}, after, PeekMax, 0, nil)
-		if missing != nil {
-			reads++
-			missing.Records = disk[missing.ID]
-			page, _ = state.PeekStored(PartitionID{Queue: 1}, after, PeekMax, 0, missing)
-		}
-		if len(page) == 0 {
-			break
-		}
-		found, after = found+len(page), page[len(page)-1].Seq
-	}
-	require.Equal(t, 10, found)
-	require.Len(t, state.dueBy(math.MaxInt64, math.MaxInt), reads)
 }
 
 // One queue may have very many messages that are due at the same time.

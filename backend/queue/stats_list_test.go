@@ -2,7 +2,6 @@ package queue
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -149,54 +148,6 @@ func TestAgeOfTheOldestMessage(t *testing.T) {
 	require.EqualValues(t, 10, oldest(), "there is no other message")
 	do(20, Command{Kind: KindSend, Sends: []Send{{}}})
 	require.EqualValues(t, 20, oldest())
-}
-
-func TestPeekChangesNothing(t *testing.T) {
-	m := furnishedFully()
-	id := PartitionID{Queue: 4} // has messages that move
-	before, digest := snapshotOf(t, m), m.Digest()
-	w := msgpack.NewWriter()
-	var bodies, states []string
-	found := m.Peek(id, 0, PeekMax, m.nowMs)
-	for i := range found {
-		found[i].SizeBytes = 0 // it does not travel
-		found[i].EncodeTo(w)
-		bodies, states = append(bodies, string(found[i].Body)), append(states, found[i].State.String())
-	}
-	require.Equal(t, []string{"goes", "stays"}, bodies)
-	require.Equal(t, []string{"moving", "in flight"}, states)
-	read, r := make([]Peeked, len(found)), msgpack.NewReader(w.Finish())
-	for i := range read {
-		read[i].DecodeFrom(&r)
-	}
-	require.NoError(t, r.Finish())
-	require.Equal(t, found, read)
-	require.Len(t, m.Peek(id, found[0].Seq, 1, m.nowMs), 1)
-	require.Empty(t, m.Peek(id, found[1].Seq, 1, m.nowMs))
-	latest := m.Peek(id, Latest, 5, m.nowMs)
-	require.Len(t, latest, 1)
-	require.Equal(t, found[1].Seq, latest[0].Seq)
-	require.Empty(t, m.Peek(PartitionID{Queue: 5}, 0, 1, m.nowMs), "the queue is deleted")
-	require.Equal(t, before, snapshotOf(t, m))
-	require.Equal(t, digest, m.Digest())
-}
-
-func TestAPeekIsBounded(t *testing.T) {
-	m := NewState()
-	m.ApplyCommand(1, &Command{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: 60_000}})
-	for _, size := range []int{peekBytesMax + 1, 10, peekBytesMax / 2, peekBytesMax / 2} {
-		m.ApplyCommand(1, &Command{SettingsVersion: 1, Kind: KindSend, Sends: []Send{{Body: make([]byte, size), DelayMs: 5}}})
-	}
-	var pages []int
-	for after := uint64(0); ; {
-		found := m.Peek(PartitionID{}, after, PeekMax, 1)
-		if len(found) == 0 {
-			break
-		}
-		pages, after = append(pages, len(found)), found[len(found)-1].Seq
-		require.False(t, slices.ContainsFunc(found, func(p Peeked) bool { return p.State != StateDelayed }))
-	}
-	require.Equal(t, []int{1, 2, 1}, pages)
 }
 
 // TestAPartitionLearnsItsName restores what a program wrote that did not know the names of queues.

@@ -233,7 +233,7 @@ func (s *Stopped) Salvaged(use func(*SalvagedBatch) error) error {
 		// A batch ends when it is full, or where the result of mayBeDuplicate changes.
 		for i := 0; i < len(p.messages); {
 			batch := &SalvagedBatch{Partition: id, Settings: p.settings, MayBeDuplicates: mayBeDuplicate(i)}
-			for i < len(p.messages) && len(batch.Messages) < queue.PeekMax && mayBeDuplicate(i) == batch.MayBeDuplicates {
+			for i < len(p.messages) && len(batch.Messages) < queue.ScanMax && mayBeDuplicate(i) == batch.MayBeDuplicates {
 				batch.Messages = append(batch.Messages, p.messages[i].Peeked)
 				i++
 			}
