@@ -140,7 +140,6 @@
 //	operator_peek.go       decrypts them, and converts them for operators
 //	operator_take.go       deletes or moves chosen messages
 //	operator_move.go       finds where they move, and changes them on the way
-//	operator_find.go       finds a message by its ID
 //	operator_remove.go     checks and audits their removal
 //
 // Services (frontend/services). This package imports none of them:

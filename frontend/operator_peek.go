@@ -16,7 +16,6 @@ import (
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/rpc"
 )
@@ -24,10 +23,6 @@ import (
 // Peeking shows the messages of a queue without receiving them. The web console and the chasqui command peek through a
 // frontend, because the backend hosts have only ciphertext. Messages are encrypted with data keys, and a message is
 // "locked" if this frontend cannot decrypt it.
-//
-// A peek pages through a queue with a cursor, called after: the last sequence number that was read from each partition.
-// It normally sees only the messages in memory. The rest of a long backlog is spilled to disk, in segments, and
-// AdvanceToSpilled moves a cursor there.
 
 // Peeked is a message that a user views without receiving it.
 //
@@ -43,50 +38,6 @@ type Peeked struct {
 	ReceiptHandle string
 	// Locked says that this frontend cannot decrypt the message. It then has neither a body nor attributes.
 	Locked bool
-}
-
-// Peek returns the next page of up to limit messages. after is the cursor, or nil for the first page. limit is 1 to
-// queue.PeekMax. Peek does not check permissions: the caller must.
-func (s *Server) Peek(ctx context.Context, record *catalog.Queue, after map[int]uint64, limit int) ([]Peeked, error) {
-	found, err := s.partitions.Peek(ctx, record, after, limit)
-	if err != nil {
-		return nil, err
-	}
-	return s.decryptPeeked(ctx, record, found)
-}
-
-// IsSpilled reports whether the peeked message with this sequence number is in a backlog on disk. A leaderless queue
-// keeps all messages in memory. Its sequence numbers have random high bits, which may include queue.SpilledBit.
-func IsSpilled(record *catalog.Queue, seq uint64) bool {
-	return record.HasLeader() && queue.IsSpilled(seq)
-}
-
-// AdvanceToSpilled advances a cursor, in place, to the first spilled message of each partition. A position that is
-// already among the spilled messages stays. AdvanceToSpilled reports whether it has changed any position. It changes
-// none for a leaderless queue, which keeps all messages in memory.
-func AdvanceToSpilled(record *catalog.Queue, after map[int]uint64) (moved bool) {
-	for partition := range record.Slots {
-		if record.HasLeader() && !queue.IsSpilled(after[partition]) {
-			after[partition] = queue.SpilledBit // a peek lists spilled messages under numbers that have this bit set
-			moved = true
-		}
-	}
-	return moved
-}
-
-// decryptPeeked decrypts messages, decodes their attributes, and gives them receipt handles.
-func (s *Server) decryptPeeked(ctx context.Context, record *catalog.Queue,
-	found []partitions.Peeked) (messages []Peeked, err error) {
-	opener := &messageOpener{server: s, record: record, receipts: newReceiptCodec(record), hasBodies: true}
-	opener.decrypter, err = s.decrypterFor(ctx, record, found)
-	messages = make([]Peeked, len(found))
-	for i := 0; i < len(found) && err == nil; i++ {
-		messages[i], err = opener.open(&found[i])
-		if err == nil {
-			err = opener.describe(&messages[i])
-		}
-	}
-	return messages, err
 }
 
 // messageOpener converts stored messages of one queue to Peeked.
@@ -194,90 +145,14 @@ func (s *Server) decrypterFor(ctx context.Context, record *catalog.Queue,
 	return s.keys.Decrypter(ctx, record)
 }
 
-// peekBytesMax bounds the bodies and attributes in one response to an operator. The first message is included even if
-// it is larger.
-const peekBytesMax = 1 << 20
-
-// ServePeek serves an operator's peek request, which arrives by RPC (see peek.Serve). peer is the sender, who is logged
-// as having seen the messages. The error wraps peek.ErrNoQueue if the queue does not exist.
-//
-// By default, a request asks for a page of the messages in memory. These fields ask for something else:
-//
-//   - Backlog: a page of the spilled messages.
-//   - Segment: the messages that are still readable in a damaged segment.
-//   - Latest: the newest message of each partition, without its content. The caller learns where the queue ends, for
-//     example to follow new messages from there.
-func (s *Server) ServePeek(ctx context.Context, peer rpc.Peer, request *peek.Request) ([]peek.Message, error) {
-	if request.Most < 1 || request.Most > queue.PeekMax {
-		return nil, fmt.Errorf("%d messages: want 1 to %d", request.Most, queue.PeekMax)
-	}
-	record, err := s.records.Queue(ctx, request.Account, request.Queue)
-	if errors.Is(err, metadata.ErrNoSuchQueue) {
-		return nil, fmt.Errorf("%s: %w", request.Queue, peek.ErrNoQueue)
-	}
+// ServeSalvage returns the messages that can still be read from a segment that is damaged on all hosts. A message that
+// does not decrypt is probably damaged itself, and is shown as locked. The error wraps peek.ErrNoQueue if the queue
+// does not exist.
+func (s *Server) ServeSalvage(ctx context.Context, peer rpc.Peer, request *peek.Salvage) ([]peek.Message, error) {
+	record, err := s.queueForOperator(ctx, request.Account, request.Queue)
 	if err != nil {
-		return nil, fmt.Errorf("look up queue %s: %w", request.Queue, err)
-	}
-	if request.Segment != 0 { // the request names a damaged segment by its ID
-		return s.serveSalvage(ctx, peer, record, request)
-	}
-
-	if request.Backlog && !record.HasLeader() { // a leaderless queue has no spilled messages
-		return nil, nil
-	}
-
-	after, limit := pageOf(record, request)
-	found, err := s.Peek(ctx, record, after, limit)
-	if err != nil || len(found) == 0 {
 		return nil, err
 	}
-
-	var messages []peek.Message
-	size := 0
-	for i := range found {
-		m := &found[i]
-		if request.Latest { // such a request does not ask for the content
-			m.Body = nil
-			m.Attributes = nil
-			m.Message.Attributes = nil
-		}
-		size += len(m.Body) + len(m.Message.Attributes)
-		if i > 0 && size > peekBytesMax {
-			break
-		}
-		messages = append(messages, OperatorView(m))
-	}
-	s.host.Log.Info("an operator viewed messages", "operator", peer.ID, "account", request.Account, "queue",
-		request.Queue, "messages", len(messages))
-	return messages, nil
-}
-
-// pageOf returns the cursor and the size of the page that an operator's request asks for.
-func pageOf(record *catalog.Queue, request *peek.Request) (after map[int]uint64, limit int) {
-	limit = request.Most
-	if request.Latest {
-		limit = len(record.Slots) // one message for each partition
-	}
-	switch {
-	case request.Backlog: // only the spilled messages
-		after = map[int]uint64{}
-		maps.Copy(after, request.After)
-		AdvanceToSpilled(record, after)
-	case request.Latest:
-		after = map[int]uint64{}
-		for partition := range record.Slots {
-			after[partition] = queue.Latest // a special position, for which a partition returns its newest message
-		}
-	default:
-		after = request.After
-	}
-	return after, limit
-}
-
-// serveSalvage returns the messages that can still be read from a segment that is damaged on all hosts. A message that
-// does not decrypt is probably damaged itself, and is shown as locked.
-func (s *Server) serveSalvage(ctx context.Context, peer rpc.Peer, record *catalog.Queue,
-	request *peek.Request) ([]peek.Message, error) {
 	found, err := s.partitions.Salvage(ctx, record, request.Partition, request.Segment)
 	if err != nil {
 		return nil, err
@@ -305,7 +180,7 @@ func DecryptStored(found queue.Peeked, decrypter *encryption.Decrypter) peek.Mes
 	return OperatorView(&m)
 }
 
-// decryptAndDecode decrypts m if it is encrypted, and sets m.Attributes. Unlike decryptPeeked, it needs neither a
+// decryptAndDecode decrypts m if it is encrypted, and sets m.Attributes. Unlike messageOpener, it needs neither a
 // Server nor the queue's record, so it also works on the data directory of a stopped host.
 func decryptAndDecode(m *Peeked, decrypter *encryption.Decrypter) (err error) {
 	if m.DataKey != 0 { // the message is encrypted

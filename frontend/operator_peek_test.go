@@ -10,35 +10,26 @@ import (
 )
 
 func TestPeekShowsMessagesAndChangesNothing(t *testing.T) {
-	w := newWorld(t)
-	s := w.frontend(t)
+	s := newWorld(t).frontend(t)
 	url := s.Create("q")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "one",
 		"MessageAttributes": document{"colour": document{"DataType": "String", "StringValue": "blue"}}})
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "two"})
-	record, err := w.GetQueue(t.Context(), testAccount, "q")
-	require.NoError(t, err)
 	for range 100 {
-		found, err := s.Peek(t.Context(), record, nil, 10)
-		require.NoError(t, err)
-		require.Len(t, found, 2)
-		require.Equal(t, "one", string(found[0].Body), "the frontend has opened it")
+		found := s.scanAll(t, url, peek.Scan{})
+		require.Equal(t, []string{"one", "two"}, bodiesOf(found), "the frontend has decrypted them")
 		require.Equal(t, "colour", found[0].Attributes[0].Name)
-		require.Zero(t, found[0].Receive)
+		require.Zero(t, found[0].Receives)
 	}
 	first := s.Receive(url, "AttributeNames", []string{"All"}, "MaxNumberOfMessages", 1)[0]
 	require.Equal(t, "1", first["Attributes"].(document)["ApproximateReceiveCount"], "nobody has received it before")
 
-	found, err := s.Peek(t.Context(), record, nil, 10)
-	require.NoError(t, err)
-	require.Equal(t, "in flight", found[0].State.String())
+	found := s.scanAll(t, url, peek.Scan{})
+	require.Equal(t, "in flight", found[0].State)
 	// its consumer works on it
 	s.Fails("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle})
 	s.OK("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": found[1].ReceiptHandle})
-	one, err := s.Scan(t.Context(), record, &peek.Scan{Limit: 10})
-	require.NoError(t, err)
-	require.Len(t, one.Messages, 1, "the other was deleted")
-	require.Equal(t, "one", string(one.Messages[0].Body))
+	require.Equal(t, []string{"one"}, bodiesOf(s.scanAll(t, url, peek.Scan{})), "the other was deleted")
 }
 
 // A schedule has a handle that ends it. There is no receive whose timeout the handle could change.

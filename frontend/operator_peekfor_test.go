@@ -21,21 +21,21 @@ func TestOperatorsLookWithoutReceiving(t *testing.T) {
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "two"})
 	s.OK("ReceiveMessage", document{"QueueUrl": url})
 	for range 3 {
-		found, err := s.ServePeek(t.Context(), rpc.Peer{Role: "operator", ID: "alice"}, &peek.Request{Account: testAccount,
-			Queue: "orders", Most: 5})
+		page, err := scanAsOperator(t, s, "orders", peek.Scan{Limit: 5})
 		require.NoError(t, err)
+		found := page.Messages
 		require.Len(t, found, 2)
 		require.Equal(t, []any{"one", "in flight", uint32(1)}, []any{found[0].Body, found[0].State, found[0].Receives})
 		require.Equal(t, []peek.Attribute{{Name: "a", DataType: "Binary", Binary: []byte{1, 2}}}, found[0].Attributes)
 		require.Equal(t, []any{"two", "visible", uint32(0)}, []any{found[1].Body, found[1].State, found[1].Receives})
 	}
-	latest, err := s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "orders", Most: 5,
-		Latest: true})
+	page, err := scanAsOperator(t, s, "orders", peek.Scan{Limit: 1, Newest: true, Brief: true})
 	require.NoError(t, err)
+	latest := page.Messages
 	require.Len(t, latest, 1)
 	require.Equal(t, []any{uint64(2), "visible"}, []any{latest[0].Seq, latest[0].State})
 	require.Empty(t, latest[0].Body)
-	_, err = s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "none", Most: 1})
+	_, err = scanAsOperator(t, s, "none", peek.Scan{Limit: 1})
 	require.ErrorIs(t, err, peek.ErrNoQueue)
 }
 
@@ -48,15 +48,15 @@ func TestWhatIsLeftOfASegmentIsShown(t *testing.T) {
 		{Message: queue.Message{Seq: 3, Body: []byte("whole")}},
 		{Message: queue.Message{Seq: 4, Body: []byte("damaged"), Attributes: []byte("x")}},
 	}}}}
-	request := &peek.Request{Account: testAccount, Queue: "orders", Most: 1, Segment: 7}
-	found, err := s.ServePeek(t.Context(), rpc.Peer{}, request)
+	request := &peek.Salvage{Account: testAccount, Queue: "orders", Segment: 7}
+	found, err := s.ServeSalvage(t.Context(), rpc.Peer{}, request)
 	require.NoError(t, err)
 	require.Len(t, found, 2)
 	require.Equal(t, "whole", found[0].Body)
 	require.False(t, found[0].Locked)
 	require.True(t, found[1].Locked)
 	request.Partition = 1
-	_, err = s.ServePeek(t.Context(), rpc.Peer{}, request)
+	_, err = s.ServeSalvage(t.Context(), rpc.Peer{}, request)
 	require.ErrorContains(t, err, "no segment 7 in partition 1")
 }
 
@@ -66,18 +66,24 @@ func TestAnswersToOperatorsAreBounded(t *testing.T) {
 	url := s.Create("orders", "ChasquiPartitions", "8")
 	const messages = 20
 	for range messages {
-		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": strings.Repeat("x", peekBytesMax/4)})
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": strings.Repeat("x", queue.ScanBytesMax/4)})
 	}
-	request := &peek.Request{Account: testAccount, Queue: "orders", Most: messages, After: map[int]uint64{}}
+	request := peek.Scan{Limit: messages}
 	seen := map[string]bool{}
-	for len(seen) < messages {
-		found, err := s.ServePeek(t.Context(), rpc.Peer{}, request)
+	for done := false; !done; {
+		page, err := scanAsOperator(t, s, "orders", request)
 		require.NoError(t, err)
-		require.NotEmpty(t, found)
-		require.LessOrEqual(t, len(found), 4)
-		for i := range found {
-			request.After[found[i].Partition] = found[i].Seq
-			seen[found[i].ID] = true
+		require.LessOrEqual(t, len(page.Messages), 4)
+		for _, m := range page.Messages {
+			seen[m.ID] = true
 		}
+		request.Cursor = page.Cursor
+		done = page.Done
 	}
+	require.Len(t, seen, messages)
+}
+
+func scanAsOperator(t *testing.T, s *testServer, name string, request peek.Scan) (*peek.Page, error) {
+	call := &peek.OperatorCall[peek.Scan]{Account: testAccount, Queue: name, Request: &request}
+	return s.ServeScan(t.Context(), rpc.Peer{Role: "operator", ID: "alice"}, call)
 }

@@ -17,104 +17,13 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/rpc"
 )
 
-// This file lets people delete a stuck message or move it to the dead-letter queue, even while a consumer holds it. SQS
-// clients cannot do that. ServeRemoval does it for the chasqui command, and first finds the message with a peek, which
-// reads it without receiving it.
+// A take (operator_take.go) can delete a message or move it to the dead-letter queue even while a consumer holds it.
+// This file has the checks and the audit records for that.
 //
 // Every removal is written to this frontend's audit log. Removals by operators also go to the audit trail, which is
 // stored in the catalog and has a limited size.
-
-// ServeRemoval serves an operator's request to remove the message with an ID. The request arrives by RPC (see
-// peek.ServeRemovals), and peer is its sender. The error wraps peek.ErrNoMessage if the message or its queue does not
-// exist, and is a peek.Refusal if the message cannot be removed.
-func (s *Server) ServeRemoval(ctx context.Context, peer rpc.Peer, request *peek.Removal) error {
-	if err := s.records.ConfirmLevel(ctx); err != nil {
-		return err
-	}
-	// Renew bypasses the cache, because the queue may have got its dead-letter queue a moment ago.
-	record, err := s.records.Renew(ctx, request.Account, request.Queue)
-	if errors.Is(err, metadata.ErrNoSuchQueue) {
-		return fmt.Errorf("%w: account %s has no queue %s", peek.ErrNoMessage, request.Account, request.Queue)
-	}
-	if err != nil {
-		return fmt.Errorf("look up queue %s: %w", request.Queue, err)
-	}
-
-	actor := &catalog.Actor{Operator: cmp.Or(request.Operator, peer.ID), Host: peer.ID}
-	m, err := s.findMessage(ctx, record, request.ID)
-	if err != nil {
-		return err
-	}
-	err = s.remove(ctx, s.partitions, actor, record, m, request.DeadLetter)
-	if errors.Is(err, apierror.ErrNoAudit) {
-		return peek.Refusal("the server log of " + s.host.Name + " cannot store the audit record. See chasqui status")
-	}
-	return err
-}
-
-const errMessageChanged peek.Refusal = "the message has just been received, deleted or moved. Try again"
-
-// remove deletes a peeked message or moves it to the dead-letter queue, and records who did so.
-func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *catalog.Actor, record *catalog.Queue,
-	m *partitions.Peeked, deadLetter bool) error {
-	removal := catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}
-	if err := s.auditRemovalAttempt(ctx, actor, record, removal); err != nil {
-		return err
-	}
-	if err := checkRemovable(record, m, deadLetter); err != nil {
-		return err
-	}
-
-	// The Remove command is for a message that has been received. It needs a queue with a Raft leader. Other messages
-	// are deleted by a receipt handle.
-	useRemoveCommand := m.Receive > 0 && record.HasLeader()
-	var code queue.Code
-	var err error
-	switch {
-	case useRemoveCommand:
-		if deadLetter {
-			if err := s.checkSafeToDeadLetter(ctx, record, m); err != nil {
-				return err
-			}
-		}
-		code, err = client.Remove(ctx, record, m.Partition, queue.Remove{Seq: m.Seq, DeadLetter: deadLetter})
-	case deadLetter:
-		return peek.Refusal("this requires a queue with a leader. Lower the queue's maxReceiveCount instead")
-	default:
-		handle := partitions.Handle{Partition: m.Partition, Handle: m.ToDelete}
-		if m.State == queue.StateInFlight {
-			handle.Handle = m.Handle() // only the consumer's own handle deletes a message in flight
-		}
-		var codes []queue.Code
-		codes, err = client.Delete(ctx, record, []partitions.Handle{handle})
-		code = codes[0]
-	}
-	if err == nil && code != queue.OK {
-		return errMessageChanged
-	}
-	s.auditRemoval(ctx, actor, record, removal, err)
-	return err
-}
-
-// checkRemovable returns a peek.Refusal if the state of a message does not allow its removal.
-func checkRemovable(record *catalog.Queue, m *partitions.Peeked, deadLetter bool) error {
-	switch {
-	case m.Schedule != "":
-		return peek.Refusal("the message is a schedule: delete it with chasqui schedule rm")
-	case IsSpilled(record, m.Seq):
-		return peek.Refusal("it is in an on-disk backlog, and can be removed once consumers have reached it")
-	case m.Seq&queue.NotLoadedBit != 0 && record.LogID != 0: // the peek has read it from the log, ahead of the consumers
-		return peek.Refusal("no consumer has reached this message of the log yet")
-	case deadLetter && record.Attributes.RedrivePolicy == "":
-		return peek.Refusal("the queue has no dead-letter queue")
-	case deadLetter && m.Receive == 0:
-		return peek.Refusal("no consumer has received the message, so it is not a dead letter")
-	}
-	return nil
-}
 
 const errIsSchedule peek.Refusal = "the message is a schedule: delete it with chasqui schedule rm"
 

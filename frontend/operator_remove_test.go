@@ -11,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/backend/partitions"
-	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/peek"
@@ -68,17 +66,20 @@ func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
 	w.Host.LogQueue = log
 	log.Stalled.Store(true)
 	s := w.frontend(t)
-	s.OK("SendMessage", document{"QueueUrl": s.Create("q"), "MessageBody": "bad"})
-	found, err := s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 1})
-	require.NoError(t, err)
+	url := s.Create("q")
+	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "bad"})
 	record, err := w.GetQueue(t.Context(), testAccount, "q")
 	require.NoError(t, err)
-	m, err := s.findMessage(t.Context(), record, found[0].ID)
-	require.NoError(t, err)
-	err = s.remove(t.Context(), s.partitions, &catalog.Actor{KeyID: "AKIAANN"}, record, m, false)
+	request := &peek.Take{Action: peek.Delete, Addresses: []peek.Address{s.scanAll(t, url, peek.Scan{})[0].Address}}
+	user := &taker{server: s.Server, actor: &catalog.Actor{KeyID: "AKIAANN"}, client: s.partitions, record: record,
+		request: request}
+	_, err = user.run(t.Context())
 	require.ErrorIs(t, err, apierror.ErrNoAudit, "the trail takes no removals with access keys")
-	removal := &peek.Removal{Account: testAccount, Queue: "q", ID: found[0].ID}
-	require.NoError(t, s.ServeRemoval(t.Context(), rpc.Peer{ID: "ann"}, removal), "the message was still there")
+
+	call := &peek.OperatorCall[peek.Take]{Account: testAccount, Queue: "q", Request: request}
+	taken, err := s.ServeTake(t.Context(), rpc.Peer{ID: "ann"}, call)
+	require.NoError(t, err)
+	require.Equal(t, peek.Done, taken.Outcomes[0].Status, "the message was still there")
 }
 
 func TestAVisitorsDeleteOfAWaitingMessageIsAudited(t *testing.T) {
@@ -107,13 +108,4 @@ func (s *testServer) takeAsVisitor(t *testing.T, url string, action peek.Action,
 	require.NoError(t, json.Unmarshal(answer, &response))
 	require.NoError(t, json.Unmarshal([]byte(response.Result), &taken))
 	return taken.Outcomes[0].Status
-}
-
-func TestAMessageOfALeaderlessQueueIsNeverTakenForSpilled(t *testing.T) {
-	message := new(partitions.Peeked)
-	message.Seq = queue.SpilledBit | 1
-	record := new(catalog.Queue)
-	require.ErrorContains(t, checkRemovable(record, message, false), "backlog")
-	record.Attributes.Replication = catalog.ReplicateLeaderless
-	require.NoError(t, checkRemovable(record, message, false))
 }

@@ -14,7 +14,6 @@ import (
 
 	"chasqui/frontend/peek"
 	"chasqui/node"
-	"chasqui/node/rpc"
 )
 
 func TestEveryDeletionOfAScheduleIsAudited(t *testing.T) {
@@ -28,8 +27,7 @@ func TestEveryDeletionOfAScheduleIsAudited(t *testing.T) {
 			scheduleAttribute: document{"DataType": "String", "StringValue": name + "; 0 3 1 1 *"}}})
 	}
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "no schedule", "DelaySeconds": 80000})
-	found, err := s.ServePeek(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 5})
-	require.NoError(t, err)
+	found := s.scanAll(t, url, peek.Scan{})
 
 	first := document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle}
 	s.OK("DeleteMessage", first)

@@ -22,6 +22,6 @@
 // Read client.go first, then the path of a message: messages.go (send), receive.go and handles.go (delete, change of
 // visibility). fanout.go runs a request on several partitions, follow.go finds a partition that has migrated, and
 // settings.go and queue.go configure and delete queues. transfer.go, tasks.go, fetch.go and migrator.go move messages
-// between queues and slots. The other files serve operators: scan.go, peek.go, inspect.go, lost.go, timeline.go,
+// between queues and slots. The other files serve operators: scan.go, inspect.go, lost.go, timeline.go,
 // balance.go, consumers.go, deliveries.go, and concerns.go with trend.go and late.go.
 package partitions

@@ -114,7 +114,7 @@ func TestABackupKeepsWhatAQueueKnowsOfItsSource(t *testing.T) {
 	}
 	apply(fetch(1))
 	apply(fetch(2))
-	apply(Command{Kind: KindFetch, Fetch: &Fetch{Released: []ReleasedGroup{{Group: "g", Through: NotLoadedBit}}}})
+	apply(Command{Kind: KindFetch, Fetch: &Fetch{Released: []ReleasedGroup{{Group: "g", Through: notLoadedBit}}}})
 	var bodies []string
 	for _, m := range apply(Command{Kind: KindReceive, Receive: &Receive{Max: 10, VisibilityMs: 1000}}).Messages {
 		bodies = append(bodies, string(m.Body))

@@ -19,7 +19,7 @@ const deferredSeqBit = 1 << 51
 // noDelay is the delay of a message that is visible at once.
 const noDelay = 0
 
-// BeforeDeferred is the cursor with which Peek starts at the deferred messages.
+// BeforeDeferred is the position just below the sequence numbers of deferred messages.
 const BeforeDeferred = deferredSeqBit - 1
 
 // IsDeferred reports whether a sequence number from a scan of a queue with a leader belongs to a deferred message.

@@ -90,16 +90,3 @@ func (m *message) state(nowMs int64) MessageState {
 		return StateInFlight
 	}
 }
-
-// These stay until the commands use the scan.
-const (
-	PeekMax            = ScanMax
-	SkipDeferredBit    = 1 << 63
-	SpilledBit         = 1 << 62
-	Latest             = 1<<64 - 1
-	NotLoadedBit       = notLoadedBit
-	DelayedSegmentBits = notLoadedBit | deferredSeqBit
-)
-
-// IsSpilled stays until the commands use the scan.
-func IsSpilled(seq uint64) bool { return seq != Latest && seq&SpilledBit != 0 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -151,7 +152,7 @@ func (w *shortage) requireFetchesDrain(id uint64, waiting int) {
 	}
 	require.Error(w.t, w.fetch(id), "consumers have enough")
 	require.Equal(w.t, queue.BatchMax, w.drain(id))
-	require.NoError(w.t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+	require.NoError(w.t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: math.MaxUint64}))
 	require.Equal(w.t, waiting+1, w.drain(id))
 }
 
@@ -185,7 +186,7 @@ func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
 			require.Equal(t, 3, w.fill(id, 3, 100, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs}))
 		}
 		w.server.budget.NewSource().Report(1<<30, nil)
-		all := queue.ReleasedGroup{Group: "g", Through: queue.Latest}
+		all := queue.ReleasedGroup{Group: "g", Through: math.MaxUint64}
 		for id := uint64(1); id <= queues; id++ {
 			require.Error(t, w.fetch(id, all), "without a consumer")
 			require.Empty(t, w.take(id, time.Hour))
@@ -217,7 +218,7 @@ func TestFetchesWithoutDeletesGoToTheDiskFarAboveTheLimit(t *testing.T) {
 		before, _ := w.server.Memory()
 		for id := uint64(1); id <= queues; id++ {
 			require.Empty(t, w.take(id, time.Hour))
-			require.NoError(t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+			require.NoError(t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: math.MaxUint64}))
 			w.server.CheckMemory()
 			used, _ := w.server.Memory()
 			require.Less(t, used-before, int64(200<<10), "more than one fetched message is in memory")
@@ -243,7 +244,7 @@ func TestOnlyTheQueueThatFillsTheMemoryIsRefused(t *testing.T) {
 		require.InDelta(t, 230, accepted, 10)
 		w.requireContained()
 		require.Contains(t, w.problem(health.MemoryFull), "Largest queues: 1/q1 (7 MiB)")
-		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: math.MaxUint64}))
 		require.Equal(t, accepted+1, w.drain(1))
 		require.Empty(t, w.problem(health.MemoryFull))
 	})
@@ -389,7 +390,7 @@ func TestAFullQueueBecomesDeadLetters(t *testing.T) {
 		w.create(1, queue.Settings{FIFO: true, HasSource: true, Redrive: queue.Redrive{MaxReceives: 1,
 			SourceARN: "arn:aws:sqs:r:1:q", Target: queue.Target{Account: "1", Name: "dead"}}})
 		accepted := w.fillMemory(1)
-		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+		require.NoError(t, w.fetch(1, queue.ReleasedGroup{Group: "g", Through: math.MaxUint64}))
 		accepted++
 		for range accepted / 4 {
 			w.take(1, 0)

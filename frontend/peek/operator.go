@@ -25,6 +25,11 @@ var (
 	TakeRPC = OperatorMethod[Take, Taken]{Number: MethodTake}
 )
 
+// caller is the part of an RPC client that this package uses.
+type caller interface {
+	Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error)
+}
+
 // OperatorMethod is an RPC method with the types of its request (Q) and its response (A).
 type OperatorMethod[Q, A any] struct{ Number rpc.Method }
 

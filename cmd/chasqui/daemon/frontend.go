@@ -176,10 +176,9 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	if keyring == nil {
 		p.run("sealed-messages", func() error { return refuseSealed(p.host, client) })
 	}
-	peek.Serve(p.server, server.ServePeek)
+	peek.ServeSalvage(p.server, server.ServeSalvage)
 	peek.ScanRPC.Serve(p.server, server.ServeScan)
 	peek.TakeRPC.Serve(p.server, server.ServeTake)
-	peek.ServeRemovals(p.server, server.ServeRemoval)
 	server.SetRateLimits(limits)
 	if c.Auth == "on" {
 		if known == nil {

@@ -15,7 +15,6 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/partitions"
-	"chasqui/backend/queue"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
@@ -310,16 +309,14 @@ func (c *giveUpCommand) salvage(
 	if lost.Readable == 0 {
 		return nil, 0, nil
 	}
-	request := &peek.Request{
-		Account: c.Account, Queue: c.Name, Most: queue.PeekMax, Partition: lost.Partition, Segment: lost.segment(),
-	}
+	request := &peek.Salvage{Account: c.Account, Queue: c.Name, Partition: lost.Partition, Segment: lost.segment()}
 	ctx, cancel := context.WithTimeout(ctx, giveUpStepTimeout)
 	defer cancel()
 	err = fmt.Errorf("%w, and only frontends can decrypt messages: pass the address of a frontend with --control",
 		access.ErrNoFrontend)
 	for _, address := range append(cli.Texts(c.Control), admin.Frontends()...) {
 		var found []peek.Message
-		if found, err = peek.Ask(ctx, admin.RPC, address, request); err != nil {
+		if found, err = request.Ask(ctx, admin.RPC, address); err != nil {
 			continue
 		}
 		var lines bytes.Buffer
