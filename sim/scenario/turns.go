@@ -55,8 +55,8 @@ var turns = []turn{
 	{features: []string{"relapses"}},
 	// export-true, repair-works
 	{features: []string{"export"}, fits: func(s *Scenario) bool { return s.twoRot() != nil }},
-	// fifo-order, sequence-order, fifo-hold-overlap
-	{features: []string{"fifo"}, during: Handover, tune: (*drawer).stopLeaders},
+	// fifo-order, sequence-order, fifo-hold-overlap, scanned-once, taken-once
+	{features: []string{"fifo", takesName, "backlog"}, during: Handover, tune: (*drawer).stopLeaders},
 	// purged-returns, paused-delivers, restored-missing
 	{features: []string{"purge", "pause", "restored-queues"}, during: Change, tune: (*drawer).busyKeepers},
 	// loss-bounded, for stored messages
@@ -71,8 +71,6 @@ var turns = []turn{
 	{features: []string{scheduledBackupsName}},
 	// declared-queues-exist, adoption-keeps
 	{features: []string{declaredQueuesName, adoptionName}, tune: (*drawer).stopLeaders},
-	// scanned-once, taken-once
-	{features: []string{takesName, "backlog"}, tune: (*drawer).stopLeaders},
 }
 
 // turnOf returns the turn of a small seed, or nil.

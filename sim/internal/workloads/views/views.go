@@ -201,10 +201,9 @@ func (w *Views) peek(queue string) {
 		seen[shown.Messages[i].ID] = true
 		v.checkPeeked(&shown.Messages[i])
 	}
-	// A message may go from the disk to the memory between two pages, so backlog.go checks a queue at rest. A message
-	// of a source may not have been fetched yet.
+	// A message of a source may not have been fetched yet.
 	plan := &w.Scenario.Workload
-	if !v.whole || len(shown.Messages) == peekedMax || w.Scenario.Topology.SpillsEarly() ||
+	if !v.whole || len(shown.Messages) == peekedMax ||
 		slices.ContainsFunc(plan.Queues, func(q workload.Queue) bool { return q.Name == queue && q.LongDelays }) ||
 		v.fetches() {
 		return
