@@ -164,12 +164,19 @@ func (t *taker) destinationOf(ctx context.Context, item *takeItem) (*destination
 	case d.record.IsLog() && (!hasOrigin || origin != target):
 		// A move would reach only the log's own consumers, but a new message is for all its consumer groups.
 		return &destination{record: d.record, copies: true}, nil
+	case t.isOnlyInLog(item) && d.record.LogID == 0 && !catalog.BelongsToTopic(target.Name):
+		return &destination{record: d.record, copies: true}, nil
+	case t.isOnlyInLog(item):
+		return nil, peek.Refusal("a message of a log is moved as a copy, which cannot be sent to just one consumer group " +
+			"or subscription")
 	case d.copies && (d.record.LogID != 0 || catalog.BelongsToTopic(target.Name)):
 		return nil, peek.Refusal("a copy cannot be sent to just one consumer group or subscription, and " + t.record.Name +
 			" cannot move messages, because it is leaderless or the cluster's upgrade is not complete")
 	}
 	return d, nil
 }
+
+func (t *taker) isOnlyInLog(item *takeItem) bool { return t.record.LogID != 0 && item.IsOnlyInLog() }
 
 // targetOf returns the name of a message's destination. If that is a subscription, the caller may move messages there.
 func (t *taker) targetOf(ctx context.Context, origin queue.Target, hasOrigin bool) (target queue.Target, err error) {
@@ -297,7 +304,8 @@ func (t *taker) copyAndDelete(ctx context.Context, batch []takeItem) error {
 		if deleteErr == nil {
 			code, deleteErr = t.deleteCopied(ctx, item)
 		}
-		if deleteErr != nil || code == queue.HandleExpired {
+		mayBeLoaded := code == queue.NotInFlight && t.isOnlyInLog(item) // it would then have another address
+		if deleteErr != nil || code == queue.HandleExpired || mayBeLoaded {
 			*item.outcome = peek.Outcome{Status: peek.Unknown, Reason: "a copy was sent, but the message may still be here"}
 			continue
 		}

@@ -244,9 +244,6 @@ func (t *taker) decide(ctx context.Context, item *takeItem) error {
 		return errIsSchedule
 	case item.State == queue.StateMoving || !t.states.Allows(item.State):
 		return errSkipped
-	case t.record.LogID != 0 && item.IsOnlyInLog():
-		return peek.Refusal("the message is only in the log, which all its consumer groups share. " +
-			"To pass over messages, move the group's position with chasqui log seek")
 	case t.request.Action == peek.DeadLetter:
 		return t.checkDeadLetter(ctx, &item.Peeked.Peeked)
 	case t.request.Action == peek.Move:

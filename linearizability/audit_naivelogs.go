@@ -22,6 +22,8 @@ type naiveLogReader struct {
 	next         int       // the index in log.sent of the next message to load
 	skipBeforeMs int64     // messages that were sent before this time are skipped
 	seekVersion  uint64    // the version of the latest seek; older seeks are ignored
+	// removed has the indexes of the messages that a take has deleted before they were loaded.
+	removed map[int]bool
 }
 
 // naiveLogEnd is the latest possible time. A seek to it skips all messages.
@@ -55,6 +57,7 @@ func (s *naiveSlot) attachLog(p *naivePartition, c *appliedCommand) {
 func (p *naivePartition) seek(toMs int64) {
 	p.messages = nil
 	p.attempts = nil
+	p.removed = map[int]bool{}
 
 	// Rewind to the start of the log. The method load will skip the messages that are too early or have expired.
 	p.next = 0
@@ -77,13 +80,13 @@ func (p *naivePartition) load(nowMs int64, from, to int) error {
 		return fmt.Errorf("messages %d to %d of the log were opened; the log has %d, and the reader's next one is %d", from,
 			to, len(p.log.sent), p.next)
 	}
-	for _, m := range p.log.sent[p.next:from] {
-		if m.sentMs >= p.skipBeforeMs && p.gap.ageMs(m.sentMs, nowMs) < p.log.retentionMs {
-			return fmt.Errorf("%s was left out when messages from %d on were opened", m.id, from)
+	for i := p.next; i < from; i++ {
+		if p.mustLoad(nowMs, i) {
+			return fmt.Errorf("%s was left out when messages from %d on were opened", p.log.sent[i].id, from)
 		}
 	}
-	for _, m := range p.log.sent[from:to] {
-		if m.sentMs < p.skipBeforeMs {
+	for i, m := range p.log.sent[from:to] {
+		if m.sentMs < p.skipBeforeMs || p.removed[from+i] {
 			continue
 		}
 		p.lastSeq++
@@ -92,5 +95,33 @@ func (p *naivePartition) load(nowMs int64, from, to int) error {
 		})
 	}
 	p.next = to
+	return nil
+}
+
+// mustLoad reports whether the partition is still owed the message log.sent[index].
+func (p *naivePartition) mustLoad(nowMs int64, index int) bool {
+	m := p.log.sent[index]
+	return index >= p.next && !p.removed[index] && m.sentMs >= p.skipBeforeMs &&
+		p.gap.ageMs(m.sentMs, nowMs) < p.log.retentionMs
+}
+
+// naiveInLog is set in the sequence number by which a take names a message that is not loaded. The rest is its index.
+const naiveInLog = 1 << 52
+
+// takeFromLog executes the take of a message that is only in the log, with the result that the real replicas reported.
+func (p *naivePartition) takeFromLog(chosen appliedChosen, code string) error {
+	index := int(chosen.seq - naiveInLog)
+	isAhead := index >= p.next && index < len(p.log.sent) && !p.removed[index]
+	expected := "not-in-flight"
+	// The log may still have an expired message, because only whole segments expire.
+	if isAhead && (code != expected || p.mustLoad(p.timeMs, index)) {
+		expected = p.takeCode(p.log.sent[index], chosen)
+	}
+	if code != expected || (code == "ok" && chosen.action != takeDelete) {
+		return fmt.Errorf("the take of message %d of the log returned %s, must be %s", index, code, expected)
+	}
+	if code == "ok" {
+		p.removed[index] = true
+	}
 	return nil
 }

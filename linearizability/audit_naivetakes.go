@@ -46,6 +46,12 @@ func (s *naiveSlot) take(p *naivePartition, c *appliedCommand) error {
 	}
 	marks := c.marked
 	for i, chosen := range c.chosen {
+		if p.log != nil && chosen.seq >= naiveInLog {
+			if err := p.takeFromLog(chosen, c.handleCodes[i]); err != nil {
+				return err
+			}
+			continue
+		}
 		m := p.find(chosen.seq)
 		if expected := p.takeCode(m, chosen); c.handleCodes[i] != expected {
 			return fmt.Errorf("the take of message %d returned %s, must be %s", chosen.seq, c.handleCodes[i], expected)

@@ -33,6 +33,12 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 				log.Readers = append(log.Readers, Reader{Queue: reader.Queue, Passed: part.ReaderPositions()[reader]})
 			}
 			part.Arrivals = nil // these are no moves
+			for _, removed := range part.Removed {
+				at, _ := slices.BinarySearchFunc(log.Readers, removed.Queue, func(r Reader, id uint64) int {
+					return cmp.Compare(r.Queue, id)
+				})
+				log.Readers[at].Removed = append(log.Readers[at].Removed, saved+uint64(removed.Index)+1)
+			}
 			saved += uint64(len(part.Messages))
 			for i := range log.Readers { // offsets count only the messages in the file
 				if r := &log.Readers[i]; r.Passed > saved {
@@ -45,6 +51,9 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.manifest.Logs = append(t.manifest.Logs, log)
+	if slices.ContainsFunc(log.Readers, func(r Reader) bool { return len(r.Removed) > 0 }) {
+		t.manifest.Format = format
+	}
 	return err
 }
 
@@ -129,6 +138,7 @@ func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
 		}
 		return nil
 	}
+	removals := newRemovals(file)
 	if err := file.each(ctx, r.backup.store, func(record []byte) error {
 		if err := begin(l.number); err != nil {
 			return err
@@ -137,6 +147,7 @@ func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
 		if saved == nil || r.fillable(log) == nil {
 			return err
 		}
+		removals.note(l.number, saved.Moved.MessageID)
 		if r.count(log); r.filled[log.ID] {
 			return nil
 		}
@@ -151,5 +162,69 @@ func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
 	if err := begin(math.MaxUint64); err != nil {
 		return err
 	}
-	return l.flush(ctx)
+	if err := l.flush(ctx); err != nil {
+		return err
+	}
+	return r.repeatRemovals(ctx, int(file.Partition), removals)
+}
+
+// removals translates Reader.Removed to the messages of the restored log, in which the offsets begin at 0.
+type removals struct {
+	// offset is that of the next message.
+	offset  uint64
+	readers []readerRemovals
+}
+
+type readerRemovals struct {
+	Reader
+	messages []removal
+}
+
+type removal struct {
+	offset uint64
+	id     [16]byte
+}
+
+func newRemovals(file *Log) *removals {
+	all := &removals{}
+	for _, reader := range file.Readers {
+		if len(reader.Removed) > 0 {
+			all.readers = append(all.readers, readerRemovals{Reader: reader})
+		}
+	}
+	return all
+}
+
+// note must be called for each message that the restored log gets. number is its number in the file.
+func (all *removals) note(number uint64, id [16]byte) {
+	for i := range all.readers {
+		reader := &all.readers[i]
+		if _, isRemoved := slices.BinarySearch(reader.Removed, number); isRemoved {
+			reader.messages = append(reader.messages, removal{offset: all.offset, id: id})
+		}
+	}
+	all.offset++
+}
+
+// repeatRemovals deletes those messages from the readers of a restored log that they had deleted before the backup.
+func (r *restoring) repeatRemovals(ctx context.Context, partition int, all *removals) error {
+	for _, reader := range all.readers {
+		q := r.backup.byID[reader.Queue]
+		for batch := range slices.Chunk(reader.messages, queue.TakeMax) {
+			if q == nil || r.filled[q.ID] || r.fillable(q) == nil {
+				break
+			}
+			take := &queue.Take{Action: queue.TakeDelete}
+			for _, m := range batch {
+				take.Messages = append(take.Messages, queue.Chosen{Seq: queue.SeqInLog(m.offset), MessageID: m.id})
+			}
+			if err := r.fail(q, r.persist(ctx, patience, func(ctx context.Context) error {
+				_, err := r.Partitions.Take(ctx, r.fillable(q), partition, take)
+				return err
+			})); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

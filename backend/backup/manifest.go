@@ -16,7 +16,8 @@ const (
 	// ManifestName is the file that makes a folder a backup.
 	ManifestName = "manifest.json"
 	// format is the newest version of the files. Format 2 added logs and leaderless queues, 3 identities and the
-	// signature, 4 gaps, and 5 the keyring. Only backups with a keyring get format 5, which level 12 cannot read.
+	// signature, 4 gaps, and 5 the keyring and Reader.Removed. Only backups that have one of these get format 5, which
+	// level 12 cannot read.
 	format               = formatWithKeyring
 	formatWithoutKeyring = 4
 	formatWithKeyring    = 5
@@ -90,6 +91,8 @@ func (f *File) slot() (slot uint16, ok bool) {
 type Reader struct {
 	Queue  uint64 `json:"queue"`
 	Passed uint64 `json:"passed"`
+	// Removed are the later messages that an operator has deleted from the queue. They are counted from 1, in order.
+	Removed []uint64 `json:"removed,omitempty"`
 }
 
 // Arrived is the number of the latest move from a partition that has arrived.

@@ -84,6 +84,14 @@ type CapturedPart struct {
 	//
 	// For a message log, the map has another meaning; see ReaderPositions.
 	Arrivals map[PartitionID]uint64
+	// Removed is for a message log. It says which of Messages its readers have deleted without loading them.
+	Removed []RemovedInLog
+}
+
+// RemovedInLog says that a reader of a log has deleted the message with an index in CapturedPart.Messages.
+type RemovedInLog struct {
+	Queue uint64
+	Index int
 }
 
 // ReaderPositions is for the first part of a message log (LogPart). Each key is a partition that reads the log. The
@@ -254,6 +262,13 @@ func (c *Capture) readLog(id PartitionID, from CaptureCursor, readRecords Record
 		captured.Moved.DelayMs = max(0, found[i].visibleAtMs-c.snapshot.nowMs)
 		part.Messages = append(part.Messages, captured)
 	}
+	for _, p := range c.readers[id] {
+		for i := 0; i < len(found) && p.removedInLog != nil; i++ {
+			if offset := seg.position + int64(i); offset >= p.logOffset && p.removedInLog.has(offset) {
+				part.Removed = append(part.Removed, RemovedInLog{Queue: p.id.Queue, Index: i})
+			}
+		}
+	}
 	if next := seg.position + int64(seg.messages); next < l.end() {
 		part.Next = &CaptureCursor{Spilled: true, At: next}
 	}
@@ -316,6 +331,7 @@ func (p *partitionState) toCaptured(m *message, nowMs int64) PendingMove {
 //	whether there is a Next, and if so its Spilled and At
 //	LastSeq
 //	Arrivals, as [[queue, partition, number], ...]
+//	if Removed is not empty: nil, and then [[queue, index], ...]
 //	each message, as PendingMove.EncodeTo writes it
 func (part *CapturedPart) EncodeTo(w *msgpack.Writer) {
 	w.Bool(part.Next != nil)
@@ -329,6 +345,15 @@ func (part *CapturedPart) EncodeTo(w *msgpack.Writer) {
 		w.ArrayLen(3)
 		origin.encode(w)
 		w.Uint64(part.Arrivals[origin])
+	}
+	if len(part.Removed) > 0 {
+		w.Nil()
+		w.ArrayLen(len(part.Removed))
+		for _, removed := range part.Removed {
+			w.ArrayLen(2)
+			w.Uint64(removed.Queue)
+			w.Uint64(uint64(removed.Index))
+		}
 	}
 	for i := range part.Messages {
 		part.Messages[i].EncodeTo(w)
@@ -346,6 +371,12 @@ func (part *CapturedPart) DecodeFrom(r *msgpack.Reader) {
 		r.ArrayExactly(3)
 		origin := decodePartitionID(r)
 		part.Arrivals[origin] = r.Uint64()
+	}
+	if r.Len() > 0 && r.Nil() {
+		for range r.ArrayLen(r.Len()) {
+			r.ArrayExactly(2)
+			part.Removed = append(part.Removed, RemovedInLog{Queue: r.Uint64(), Index: int(r.UintMax(SegmentMessagesMax - 1))})
+		}
 	}
 	for r.Len() > 0 && r.Err() == nil {
 		var m PendingMove

@@ -147,6 +147,7 @@
 //	log.go                the log
 //	log_reader.go         its consumer groups
 //	log_snapshot.go       its records in a snapshot
+//	log_removed.go        the messages of a log that a reader has deleted without loading them
 //	log_gaps.go           the gaps that segments leave when an operator gives them up
 //
 // Importing the messages of a source, which is a queue in another system:

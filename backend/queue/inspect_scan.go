@@ -381,7 +381,7 @@ func (b *pageBuilder) selects(m *message) bool {
 		return false
 	}
 	return q.coversTime(m.reportedSentMs()) && q.States.Allows(m.state(b.nowMs)) &&
-		q.Class.includes(m.deferred(), b.p.isRecurring(m.seq), m.receives > 0)
+		q.Class.includes(IsDeferred(m.seq), b.p.isRecurring(m.seq), m.receives > 0)
 }
 
 // arrivedMs returns when the message was sent to this queue, or moved here. That is earlier than its sentMs if the

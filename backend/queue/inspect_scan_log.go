@@ -63,7 +63,7 @@ func (b *pageBuilder) scanLog() (done bool, err error) {
 				b.found = append(b.found, c)
 			}
 		}
-		if len(unread) == 0 { // the segment is unreadable, or the query excludes it
+		if len(unread) == 0 { // the segment is unreadable or has no message left, or the query excludes it
 			b.skipLogSegment(&seg)
 		}
 	}
@@ -107,7 +107,7 @@ func (b *pageBuilder) readLogSegment(seg *segment, offset int64) (unread []candi
 		first, last = b.p.nextLogOffset(), offset
 	}
 	err = b.p.eachRecord(records, func(index int, m *message) {
-		if at := seg.position + int64(index); at >= first && at <= last {
+		if at := seg.position + int64(index); at >= first && at <= last && !b.p.removedInLog.has(at) {
 			m.content.fromLog = &logIdentity{seq: m.seq, sentMs: m.sentMs}
 			m.seq = notLoadedBit | uint64(at)
 			unread = append(unread, candidate{message: *m})
@@ -130,3 +130,8 @@ func (b *pageBuilder) skipLogSegment(seg *segment) {
 
 // IsOnlyInLog reports whether a scan of a queue with a leader has listed the message directly from a message log.
 func (m *Message) IsOnlyInLog() bool { return m.Seq&notLoadedBit != 0 }
+
+func (m *message) isOnlyInLog() bool { return m.seq&notLoadedBit != 0 }
+
+// SeqInLog returns the sequence number under which a scan lists the message at an offset of a log, and a take finds it.
+func SeqInLog(offset uint64) uint64 { return notLoadedBit | offset }

@@ -42,8 +42,8 @@ const (
 // too many moves are unfinished.
 type Take struct {
 	Action TakeAction
-	// States restricts the take to messages in these states. A message that is moving already is never taken, and a
-	// delayed one can only be deleted.
+	// States restricts the take to messages in these states. A message that is moving already is never taken. One that is
+	// delayed, or only in a message log, can only be deleted.
 	States   StateSet
 	Messages []Chosen
 	// lastSegment is the partition's latest segment number at the time of Scanner.Locate.
@@ -58,7 +58,7 @@ type Chosen struct {
 	// Target is the queue to which TakeMove moves the message. If Replacement is not nil, it arrives there instead.
 	Target      Target
 	Replacement *Send
-	// spilled is set by Scanner.Locate if the message is in a segment.
+	// spilled is set by Scanner.Locate if the message is in a segment, which may be one of a message log.
 	spilled *spilledCopy
 }
 
@@ -105,7 +105,7 @@ func (s *Scanner) Locate(take *Take, readRecords RecordReader) error {
 			return err
 		}
 		for i := range b.found {
-			found[b.found[i].seq] = copyOfSpilled(&b.found[i])
+			found[b.found[i].seq] = copyOfSpilled(b.found[i])
 		}
 		incomplete = incomplete || b.page.Incomplete
 		query.After = b.page.Next
@@ -121,9 +121,12 @@ func (s *Scanner) Locate(take *Take, readRecords RecordReader) error {
 	return nil
 }
 
-// copyOfSpilled returns nil for a message that is not spilled.
-func copyOfSpilled(c *candidate) *spilledCopy {
-	if !c.spilled {
+// copyOfSpilled returns nil for a message that is in memory.
+func copyOfSpilled(c candidate) *spilledCopy {
+	if c.isOnlyInLog() { // its record gets the sequence number that it has in the log
+		c.seq = c.content.fromLog.seq
+		c.content.fromLog = nil
+	} else if !c.spilled {
 		return nil
 	}
 	bytes := int64(c.content.size())
@@ -135,7 +138,7 @@ func copyOfSpilled(c *candidate) *spilledCopy {
 	return &spilledCopy{segment: c.segment, index: c.index, record: encoded.records, bytes: bytes}
 }
 
-// takenMessage is a chosen message that the partition has. list is nil if it is resident.
+// takenMessage is a chosen message that the partition has. list is nil if it is resident or only in a log.
 type takenMessage struct {
 	message
 	list *segmentList
@@ -160,6 +163,7 @@ func (p *partition) executeTake(c *Command) *Result {
 	}
 
 	result := &Result{Codes: make([]Code, len(take.Messages))}
+	var logOffsets []int64
 	for i := range take.Messages {
 		chosen := &take.Messages[i]
 		result.Codes[i] = p.takeCode(take, chosen, found[i])
@@ -171,6 +175,8 @@ func (p *partition) executeTake(c *Command) *Result {
 			p.takeFromSegment(chosen.spilled, found[i], &segments, taken)
 		}
 		switch {
+		case found[i].isOnlyInLog():
+			logOffsets = append(logOffsets, int64(chosen.Seq&^notLoadedBit))
 		case take.Action == TakeDelete && found[i].list != nil:
 			p.releaseBody(&found[i].message)
 		case take.Action == TakeDelete:
@@ -182,6 +188,7 @@ func (p *partition) executeTake(c *Command) *Result {
 		}
 	}
 	segments.dropEmpty()
+	p.removeFromLog(logOffsets)
 	return result
 }
 
@@ -217,6 +224,14 @@ func (p *partition) findChosen(take *Take, segments *segmentCache) ([]*takenMess
 		chosen := &take.Messages[i]
 		if m, ok := p.get(chosen.Seq); ok {
 			found[i] = &takenMessage{message: m}
+			continue
+		}
+		if chosen.Seq&notLoadedBit != 0 {
+			m, wellFormed := p.findInLog(chosen)
+			if !wellFormed {
+				return nil, BadCommand
+			}
+			found[i] = m
 			continue
 		}
 		var cached *cachedSegment
@@ -263,7 +278,7 @@ func (p *partition) takeCode(take *Take, chosen *Chosen, m *takenMessage) Code {
 		return HandleExpired
 	case take.Action == TakeDeadLetter && m.receives == 0:
 		return HandleExpired
-	case take.Action == TakeMove && (state == StateDelayed || m.deferred()):
+	case take.Action == TakeMove && (state == StateDelayed || m.deferred() || m.isOnlyInLog()):
 		return HandleExpired
 	}
 	return OK

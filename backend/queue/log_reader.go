@@ -27,6 +27,8 @@ type logReader struct {
 	missedInLog uint64
 	// lastSeekVersion is the Version of the latest seek.
 	lastSeekVersion uint64
+	// removedInLog has the offsets of messages that a take has deleted before they were loaded (log_removed.go).
+	removedInLog removedOffsets
 	// decodeCursor caches where decoding has stopped in a segment. It is not part of the replicated state.
 	decodeCursor struct {
 		segmentStart int64 // the offset of the segment's first message
@@ -121,7 +123,7 @@ func (p *partition) lag() int {
 	if p.log == nil {
 		return 0
 	}
-	return int(p.log.messagesBetween(p.nextLogOffset(), p.log.end()))
+	return int(p.log.messagesBetween(p.nextLogOffset(), p.log.end()) - p.removedAhead())
 }
 
 // notInFlight returns how many messages in memory are visible or delayed: all except those that are moving to another
@@ -218,22 +220,30 @@ func (p *partition) loadFromLog(seg *segment, limit int) error {
 		}
 		p.logOffset++
 		limit--
-		if m.sentMs >= p.skipBeforeMs {
+		if m.sentMs >= p.skipBeforeMs && !p.removedInLog.has(cursor.offset) {
 			p.copyFromLog(&m)
 		}
 	}
 	cursor.byteIndex = len(seg.records) - r.Len()
+	p.skipTaken()
 	return nil
 }
 
 // skipRemoved moves the offset past messages that the log has removed, and counts them as missed.
 func (p *partition) skipRemoved() {
-	next := p.nextLogOffset()
-	if next > p.logOffset && p.countsExpiries() { // for monitoring, a missed message is one that has expired unread
+	missed := p.newlyMissed()
+	if missed > 0 && p.countsExpiries() { // for monitoring, a missed message is one that has expired unread
 		p.lastExpiryMs = p.clockMs
 	}
-	p.missedInLog += uint64(next - p.logOffset)
-	p.logOffset = next
+	p.missedInLog += missed
+	p.logOffset = p.nextLogOffset()
+}
+
+// newlyMissed returns how many messages the log has removed before the partition could load them, and that missedInLog
+// does not count yet.
+func (p *partition) newlyMissed() uint64 {
+	next := p.nextLogOffset()
+	return uint64(next - p.logOffset - p.removedInLog.between(p.logOffset, next))
 }
 
 // copyFromLog stores m, a message decoded from the log, as a new message of the partition. The copy gets the
@@ -259,7 +269,7 @@ type logIdentity struct {
 // delayed ones.
 func (p *partition) lagStats() Stats {
 	lag := p.lag()
-	missed := p.missedInLog + uint64(p.nextLogOffset()-p.logOffset)
+	missed := p.missedInLog + p.newlyMissed()
 	if lag == 0 {
 		return Stats{Missed: missed}
 	}

@@ -118,6 +118,7 @@ const (
 	recordGap
 	recordSlotGap
 	recordSegmentContents
+	recordRemovedOffsets
 )
 
 // moveRecordValues is the number of values in a recordMove, unless a take has started the move.
@@ -354,6 +355,7 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 			w.Uint64(p.missedInLog)
 			w.Uint64(p.lastSeekVersion)
 		})
+		p.removedInLog.write(out)
 	}
 }
 

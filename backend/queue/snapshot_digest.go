@@ -50,7 +50,7 @@ func (p *partition) hash() uint64 {
 		h = mix(h, l.hash())
 	}
 	if p.log != nil {
-		h = mix(h, uint64(p.logOffset))
+		h = mix(h, uint64(p.logOffset)+p.removedInLog.hash())
 	}
 	for i := range p.schedules {
 		h = mix(mix(h, p.schedules[i].seq), uint64(p.schedules[i].firedMs))

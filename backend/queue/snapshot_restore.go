@@ -184,6 +184,9 @@ func (rs *restorer) readRecord(data []byte) error {
 	case recordLogReader:
 		expect(4)
 		rs.readLogReader(&r)
+	case recordRemovedOffsets:
+		expect(2)
+		rs.readRemovedOffsets(&r)
 	case recordFloor:
 		expect(1, 2)
 		rs.readFloor(&r, values)

@@ -132,8 +132,8 @@ func (s *Stopped) readOrSkip(segment *queue.Segment) ([]byte, error) {
 // Log lists one partition of a message log, which is a queue that keeps its messages like a Kafka topic. The log's
 // readers are its consumer groups, and perhaps the log's own queue.
 //
-// Log calls visit with the messages in batches. passed[i] has the queue IDs of the readers that have already loaded or
-// skipped found[i].
+// Log calls visit with the messages in batches. passed[i] has the queue IDs of the readers that have already loaded,
+// skipped or deleted found[i].
 func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, passed [][]uint64) error) error {
 	if s.captured == nil {
 		s.captured = s.state.CaptureStopped()
@@ -152,6 +152,9 @@ func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, pas
 		position += uint64(part.Lost) // the messages of an unreadable segment
 		found := make([]queue.Peeked, len(part.Messages))
 		passed := make([][]uint64, len(part.Messages))
+		for _, removed := range part.Removed {
+			passed[removed.Index] = append(passed[removed.Index], removed.Queue)
+		}
 		for i := range part.Messages {
 			found[i] = queue.Peeked{Message: part.Messages[i].Moved.Message(), State: queue.StateVisible}
 			for reader, readerPosition := range readers {
@@ -160,6 +163,7 @@ func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, pas
 				}
 			}
 			slices.Sort(passed[i])
+			passed[i] = slices.Compact(passed[i])
 			position++
 		}
 		if err := visit(found, passed); err != nil {

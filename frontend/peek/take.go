@@ -46,9 +46,9 @@ const (
 	DeadLetter Action = "dead-letter"
 	// Move moves them, each exactly once. A message arrives like a new one, but keeps its ID.
 	//
-	// Some queues cannot move messages among themselves: leaderless queues, those of different accounts, a log that is
-	// not the message's origin, and all queues below level 13. The frontend then sends a copy with a new ID, and deletes
-	// the message. After a failure, it may be in both queues.
+	// Some queues cannot move messages among themselves: leaderless queues, those of different accounts, and all queues
+	// below level 13. Neither can a message move into or out of a log, except as a dead letter. The frontend then sends a
+	// copy with a new ID, and deletes the message. After a failure, it may be in both queues.
 	Move Action = "move"
 )
 

@@ -36,6 +36,8 @@ type takes struct {
 	harness.Base
 	random   *rand.Rand
 	from, to string
+	// fromLog is true if the queue from is a log. Its messages are only deleted, because a move would copy them.
+	fromLog bool
 	// messages are those whose sends were acknowledged, in that order. sent also counts the others.
 	messages []*takenMessage
 	sent     int
@@ -75,6 +77,7 @@ func (named) Takes(b harness.Base) harness.Workload {
 	suffix := []string{"", ".fifo"}[w.random.IntN(2)]
 	w.from = cluster.TakesPrefix + "from" + suffix
 	w.to = cluster.TakesPrefix + "to" + suffix
+	w.fromLog = w.random.IntN(4) == 0
 	return w
 }
 
@@ -130,6 +133,9 @@ func (w *takes) createQueues() {
 		if w.isFIFO() {
 			attributes["FifoQueue"] = "true"
 			attributes["DeduplicationScope"] = "messageGroup"
+		}
+		if w.fromLog && name == w.from {
+			attributes["ChasquiRetention"] = "log"
 		}
 		for w.call("CreateQueue", "", map[string]any{"QueueName": name, "Attributes": attributes}, new(struct{})) != nil {
 		}
@@ -233,7 +239,7 @@ func (w *takes) takeSome(found []scannedMessage) {
 	chosen := slices.DeleteFunc(found, func(scannedMessage) bool { return w.random.IntN(3) > 0 })
 	request := map[string]any{"action": "delete"}
 	fate, changes := deleted, false
-	if kind := w.random.IntN(3); kind > 0 {
+	if kind := w.random.IntN(3); kind > 0 && !w.fromLog {
 		request = map[string]any{"action": "move", "to": w.to}
 		fate, changes = moved, kind == 2
 	}
@@ -266,6 +272,8 @@ func (w *takes) takeSome(found []scannedMessage) {
 		var open []scannedMessage
 		for i, outcome := range taken.Outcomes {
 			switch status := outcome.Status; {
+			case status == "gone" && w.fromLog && w.followLoaded(&chosen[i]):
+				open = append(open, chosen[i])
 			case status == "done", mayHaveBegun && (status == "gone" || status == "skipped"): // skipped: it is moving
 				w.Checked[ruleTaken]++
 			case status == "gone" || status == "skipped":
@@ -276,6 +284,17 @@ func (w *takes) takeSome(found []scannedMessage) {
 		}
 		chosen = open
 	}
+}
+
+// followLoaded reports whether a message has got another address because it was loaded from the log, and updates it.
+func (w *takes) followLoaded(m *scannedMessage) bool {
+	for _, current := range w.scan(w.from) {
+		if current.ID == m.ID && current.Address != m.Address {
+			m.Address = current.Address
+			return true
+		}
+	}
+	return false
 }
 
 // consumeOne receives and deletes a message.
