@@ -36,6 +36,8 @@ type filteredRedrive struct {
 	refused map[string]int
 	// stopped are the sequences of a FIFO queue of which a message stays, so that the later ones must stay too.
 	stopped map[peek.Sequence]bool
+	// futile counts the latest takes in a row in which all messages were refused.
+	futile int
 	// nextBatch is when the rate allows the next take.
 	nextBatch time.Time
 }
@@ -46,6 +48,9 @@ const (
 	stoppedMax = 1_000_000
 	// batchesPerSecond spreads the messages of a redrive with a rate over each second.
 	batchesPerSecond = 10
+	// futileMax ends a redrive whose count or rate allows only small takes. It would need hours for a long queue in which
+	// no message can move.
+	futileMax = 20
 )
 
 // run moves messages until there are no more, enough have moved, or ctx ends.
@@ -106,7 +111,11 @@ func (r *filteredRedrive) moveAll(ctx context.Context, pending []peek.Message) (
 		if r.rate > 0 {
 			most = min(most, max(1, r.rate/batchesPerSecond))
 		}
+		if most < peek.TakeMax && r.futile >= futileMax {
+			return errors.New("the redrive has stopped, because too many messages in a row cannot move")
+		}
 		began, before := r.clock.Now(), r.moved
+		r.futile++
 		pending, err = takeFirst(ctx, r.queue, r.take, pending, most, func(m *peek.Message, outcome peek.Outcome) {
 			r.note(m, outcome, began)
 		})
@@ -123,6 +132,9 @@ func (r *filteredRedrive) moveAll(ctx context.Context, pending []peek.Message) (
 // note records the outcome of a message in a take that began at the given time. A message that is Gone or Skipped has
 // been deleted or received since the scan.
 func (r *filteredRedrive) note(m *peek.Message, outcome peek.Outcome, began time.Time) {
+	if outcome.Status != peek.Refused {
+		r.futile = 0
+	}
 	switch outcome.Status {
 	case peek.Refused:
 		r.noteRefusal(outcome.Reason)

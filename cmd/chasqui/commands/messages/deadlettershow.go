@@ -23,8 +23,8 @@ type deadLetterShowCommand struct {
 func (*deadLetterShowCommand) Help() string {
 	return `Compares the latest 500 dead letters with the messages that are waiting in their source queue and have not
 been received yet. If nothing distinguishes the dead letters, or no messages are waiting, the command shows what nearly
-all dead letters have in common. It changes nothing. It needs the same permissions as "chasqui msg peek", and
-does not work with other SQS services.
+all dead letters have in common. It changes nothing. It needs the same permissions as "chasqui msg peek", and for the
+comparison sqs:ListDeadLetterSourceQueues. It does not work with other SQS services.
 
 Examples:
 
@@ -60,18 +60,26 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 		return err
 	}
 	sources, err := connection.ListDeadLetterSourceQueues(ctx, &sqs.ListDeadLetterSourceQueuesInput{QueueUrl: url})
-	if err != nil {
+	denied := access.IsDenied(err)
+	var sourceURLs []string
+	switch {
+	case denied:
+		fmt.Fprintln(g.Stderr, "note: the source queues are not compared:", connection.Explain(c.Queue, err))
+	case err != nil:
 		return connection.Explain(c.Queue, err)
+	default:
+		sourceURLs = sources.QueueUrls[:min(len(sources.QueueUrls), comparedSources)]
 	}
 	var waiting [][]fields.Field
 	var names []string
-	for _, source := range sources.QueueUrls[:min(len(sources.QueueUrls), comparedSources)] {
+	for _, source := range sourceURLs {
 		if source == *url {
 			continue
 		}
 		more, err := fieldsIn(source, peek.Scan{Filter: peek.Filter{State: peek.Visible}})
 		if access.IsDenied(err) {
 			fmt.Fprintln(g.Stderr, "note: a source queue is not compared:", err)
+			denied = true
 			continue
 		}
 		if err != nil {
@@ -94,7 +102,7 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 		rows = append(rows, []string{cli.Printable(what), fmt.Sprintf("%d of %d", t.Dead, common.Dead), others})
 	}
 	if d.Output == "table" {
-		_, err := fmt.Fprintln(g.Stdout, introduce(&common, strings.Join(names, ", ")))
+		_, err := fmt.Fprintln(g.Stdout, introduce(&common, strings.Join(names, ", "), denied))
 		if err != nil || len(rows) == 0 {
 			return err
 		}
@@ -102,9 +110,12 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 	return cli.Show(g.Stdout, d.Output, common, []string{"FIELD", "DEAD LETTERS", "WAITING"}, rows)
 }
 
-// introduce says what the traits of dead letters are.
-func introduce(c *fields.Comparison, sources string) string {
+// introduce says what the traits of dead letters are. denied is true if the user may not read some source queue.
+func introduce(c *fields.Comparison, sources string, denied bool) string {
 	dead := fmt.Sprintf("%d dead letters", c.Dead)
+	if c.Dead == comparedMessages {
+		dead = "the latest " + dead
+	}
 	switch {
 	case c.Dead < 2:
 		return cli.Count(c.Dead, "dead letter") + ", so there is nothing to compare"
@@ -115,6 +126,8 @@ func introduce(c *fields.Comparison, sources string) string {
 		return fmt.Sprintf(
 			"%s; they look like the %s waiting in %s, so the cause may be the consumer or one of its dependencies. "+
 				"They have in common:", dead, cli.Count(c.Waiting, "message"), sources)
+	case len(c.Traits) > 0 && denied:
+		return dead + "; you may not read the messages to compare them with. They have in common:"
 	case len(c.Traits) > 0:
 		return dead + "; no new messages are waiting to compare them with. They have in common:"
 	}

@@ -112,13 +112,13 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 	return errors.Join(showPeeked(g.Stdout, m.Output, found), err)
 }
 
-// find returns the messages to show. If the filter's text is a message ID, that message comes first.
+// find returns the messages to show. If the filter's text is a message ID, the messages with that ID come first.
 func (c *peekCommand) find(ctx context.Context, s *search, filter peek.Filter) ([]peek.Message, peek.Progress, error) {
 	if _, isID := peek.ParseID(filter.Text); !isID {
 		return s.collect(ctx, peek.Scan{Filter: filter, Newest: c.Newest}, c.Count)
 	}
 	byID := peek.Filter{IDs: []string{filter.Text}, Since: filter.Since, Until: filter.Until}
-	found, sum, err := s.collect(ctx, peek.Scan{Filter: byID, Newest: c.Newest}, 1)
+	found, sum, err := s.collect(ctx, peek.Scan{Filter: byID, Newest: c.Newest}, c.Count)
 	if err != nil || len(found) == c.Count {
 		return found, sum, err
 	}

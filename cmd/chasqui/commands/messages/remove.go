@@ -12,7 +12,7 @@ import (
 type removeCommand struct {
 	Queue      string `arg:"" help:"Name of the queue." complete:"queue"`
 	ID         string `arg:"" help:"Message ID, as chasqui status and msg peek show it."`
-	DeadLetter bool   `help:"Move the message to the dead-letter queue instead of deleting it."`
+	DeadLetter bool   `help:"Move the message to the dead-letter queue instead of deleting it. A consumer must have received it."`
 
 	access.AdminFlags    `embed:""`
 	access.FrontendFlags `embed:""`
@@ -24,7 +24,8 @@ func (*removeCommand) Help() string {
 message of the group is delivered immediately. "chasqui audit" shows who removed the message.
 
 The command searches the whole queue, which takes a while if the queue is long. Exit code 3 means that the message is not
-in the queue.
+in the queue. Consumer groups that share a dead-letter queue can each put a message with the same ID there. Each run then
+removes one of them.
 
 Examples:
 

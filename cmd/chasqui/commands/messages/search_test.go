@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
 	"chasqui/node/nodetest"
@@ -37,6 +39,11 @@ func (q *fakeQueue) Scan(_ context.Context, request *peek.Scan) (*peek.Page, err
 	switch {
 	case !request.Follow:
 		page.Messages = slices.Clone(q.messages)
+		if len(request.IDs) > 0 {
+			page.Messages = page.Messages[:min(len(page.Messages), request.Limit)]
+		} else if request.Text != "" {
+			page.Messages = nil
+		}
 		page.Incomplete = q.incomplete
 	case request.Cursor != "":
 		page.Messages = slices.Clone(q.arrivals)
@@ -133,6 +140,36 @@ func TestAFilteredRedriveKeepsItsRateAndItsCount(t *testing.T) {
 		require.Len(t, q.taken, 203)
 		require.Equal(t, 4*time.Second, time.Since(began))
 	})
+}
+
+func TestOnlyATrialStopsAtManyMessagesThatCannotMove(t *testing.T) {
+	q := &fakeQueue{outcome: func(uint64) peek.Status { return peek.Refused }}
+	for seq := range uint64(2 * futileMax * peek.TakeMax) {
+		q.messages = append(q.messages, messageAt(seq, "", ""))
+	}
+	r := redriveOf(t, q, "dead")
+	r.want = 1
+	require.ErrorContains(t, r.run(t.Context()), "too many messages in a row")
+	require.EqualError(t, r.left(), "20 messages left in dead: why")
+
+	r = redriveOf(t, q, "dead")
+	r.want = math.MaxInt
+	require.NoError(t, r.run(t.Context()))
+	require.Equal(t, len(q.messages), r.refused["why"])
+}
+
+func TestAPeekShowsAllMessagesWithAnID(t *testing.T) {
+	const id = "0b2f5c1e-6f0c-4f0e-9a53-0d1c7c1f6a11"
+	q := &fakeQueue{messages: []peek.Message{messageAt(1, id, ""), messageAt(2, id, "")}}
+	found, _, err := (&peekCommand{Count: 10}).find(t.Context(), &search{queue: q}, peek.Filter{Text: id})
+	require.NoError(t, err)
+	require.Equal(t, q.messages, found)
+}
+
+func TestAComparisonSaysWhatItHasNotSeen(t *testing.T) {
+	comparison := &fields.Comparison{Dead: comparedMessages, Traits: make([]fields.Trait, 1)}
+	const want = "the latest 500 dead letters; you may not read the messages to compare them with. They have in common:"
+	require.Equal(t, want, introduce(comparison, "", true))
 }
 
 func TestAMessageThatIsGoneAfterALostResponseMayHaveBeenTaken(t *testing.T) {
