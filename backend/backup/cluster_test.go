@@ -66,6 +66,8 @@ type cluster struct {
 	memoryBytes int64
 	// copies is the number of replicas of a slot, if there are several.
 	copies int
+	// shards is the number of shards of the catalog.
+	shards int
 
 	disks map[string]*memdisk.Disk
 	boots uint64
@@ -202,6 +204,7 @@ func (c *cluster) startMetadata() {
 	config := metadataserver.DefaultConfig()
 	config.HostID, config.Members = metadataAt, []replicas.Member{{ID: metadataAt, Address: metadataAt}}
 	config.ExpectBackends, config.Slots, config.Replicas = c.backends, c.slots, max(1, c.copies)
+	config.Shards = c.shards
 	config.FoundLevel, config.HoldLevel = c.level, c.level != 0
 	config.Replication.BatchBytesMax = segmentBytes / 4
 	config.Migrate = func(ctx context.Context, address string, m *catalog.Migration) (metadataserver.Progress, error) {

@@ -55,15 +55,19 @@ func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, err
 
 // takeUnnoted is Take without the record in the catalog.
 func (in *Installation) takeUnnoted(ctx context.Context, store Store) (*TakeResult, error) {
-	level, shards, err := in.check(ctx)
-	if err != nil {
-		return nil, err
-	}
 	doubted := false
 	for attempt, backoff := 1, attemptPause; ; attempt++ {
+		// Each attempt asks again, because a new cluster gets its shards only together with its slots.
+		level, shards, err := in.check(ctx)
+		if err != nil && attempt == 1 {
+			return nil, err
+		}
 		t := &taking{Installation: in, store: store, level: level, shards: shards, acceptsDoubt: doubted,
 			arrived: map[queue.PartitionID]uint64{}, aside: map[queue.PartitionID]bool{}}
-		if err = t.run(ctx); err == nil {
+		if err == nil {
+			err = t.run(ctx)
+		}
+		if err == nil {
 			return &TakeResult{&t.manifest, t.lacks, t.key}, nil
 		}
 		t.discard(ctx)

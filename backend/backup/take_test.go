@@ -242,3 +242,27 @@ func TestConcurrentBackupsDoNotHarmEachOther(t *testing.T) {
 		})
 	}
 }
+
+func TestABackupThatBeginsBeforeTheCatalogHasItsShardsEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, backends: 1, slots: 1, shards: 2, boots: 1, disks: map[string]*memdisk.Disk{}}
+		defer c.stop()
+		c.startMetadata()
+		in := c.installation()
+		c.await("the catalog has a level", func() bool {
+			_, _, err := in.check(c.soon())
+			return err == nil
+		})
+		foundCluster := sync.OnceFunc(func() {
+			c.startBackend(backendAt(0))
+			time.Sleep(5 * time.Second)
+		})
+		in.SigningKey = func(context.Context, uint64, []*catalog.DataKey) ([]byte, error) {
+			foundCluster()
+			return nil, nil
+		}
+		made, err := in.takeUnnoted(t.Context(), NewFolder(memdisk.New(), "monday"))
+		require.NoError(t, err)
+		require.Len(t, made.Slots, 1)
+	})
+}
