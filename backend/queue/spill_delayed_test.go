@@ -64,7 +64,7 @@ func TestDueSegmentsOfAllPartitionsTakeTurns(t *testing.T) {
 }
 
 func (m *State) dueBy(ms int64, limit int) []PendingReload {
-	due, _ := m.DueSegments(DueTimes{LongMs: ms, ShortMs: ms}, func(PartitionID, bool) int64 { return ms },
+	due := m.DueSegments(DueTimes{LongMs: ms, ShortMs: ms}, func(PartitionID, bool) int64 { return ms },
 		func(PartitionID) bool { return true }, limit)
 	return due
 }

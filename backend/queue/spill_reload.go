@@ -302,12 +302,8 @@ func (l *segmentList) firstDueMs() int64 { return l.first().oldestMs / 1000 * 10
 // The callback dueBy returns a time for each partition, and messages that are due by that time should be resident. That
 // time is at most latest.ShortMs if the partition may have spilled ordinary delays, and otherwise latest.LongMs. A
 // partition is left out if the callback hasMemory returns false.
-//
-// nextShortDueMs is the earliest due time in the segments of all partitions that may have spilled ordinary delays,
-// rounded down to a whole second. It is math.MaxInt64 if there is no such partition.
 func (s *State) DueSegments(latest DueTimes, dueBy func(id PartitionID, hasShortDelays bool) int64,
-	hasMemory func(PartitionID) bool, limit int) (due []PendingReload, nextShortDueMs int64) {
-	nextShortDueMs = s.firstKey(byShortDelay)
+	hasMemory func(PartitionID) bool, limit int) []PendingReload {
 	ids := slices.Concat(s.listedIDs(byLongDelay, latest.LongMs), s.listedIDs(byShortDelay, latest.ShortMs))
 	slices.SortFunc(ids, PartitionID.Compare)
 
@@ -334,8 +330,8 @@ func (s *State) DueSegments(latest DueTimes, dueBy func(id PartitionID, hasShort
 			return true
 		})
 	}
-	due = slices.Concat(turns...)
-	return due[:min(len(due), limit)], nextShortDueMs
+	due := slices.Concat(turns...)
+	return due[:min(len(due), limit)]
 }
 
 // Command returns the command that reloads the segment. records are the segment's records, or nil if it is active.

@@ -299,7 +299,7 @@ func (r *auditedRun) spill(id queue.PartitionID) {
 		}
 	default:
 		latest := queue.DueTimes{LongMs: r.nowMs + 2000, ShortMs: r.nowMs + 2000}
-		reloads, _ := state.DueSegments(latest, func(queue.PartitionID, bool) int64 { return r.nowMs + 2000 },
+		reloads := state.DueSegments(latest, func(queue.PartitionID, bool) int64 { return r.nowMs + 2000 },
 			func(of queue.PartitionID) bool { return of == id }, 2)
 		if next, ok := state.NextReload(id); ok {
 			reloads = append(reloads, next)

@@ -26,38 +26,33 @@ func earliestSpillDueMs(nowMs int64, leadTime time.Duration) int64 {
 }
 
 // shortLeadTime is the lead time for partitions that have spilled messages with short delays.
-//
-// The divisor fits the polling of reloadDelayed, which pauses for Ahead/4. A message with a short delay is spilled only
-// if spillLeadFactor * shortLeadTime = Ahead/3 of its delay remains. That is longer than the pause, so a poll sees each
-// new segment before it is due.
 func (b *Backlog) shortLeadTime() time.Duration { return b.Ahead / 30 }
 
 // reloadDelayed reloads segments of delayed messages before they are due, until ctx ends.
+//
+// It polls several times within the short lead time, even if no segment is due soon. Segments that are already due can
+// appear at any time: after a restart, with a snapshot, or with a migration. A poll visits only the partitions that have
+// such segments.
 func (s *Slot) reloadDelayed(ctx context.Context) {
-	normalPause := s.limits.Ahead / 4
-	// When a segment is due soon, poll eight times within the short lead time, but at most every 100 ms.
-	shortPause := min(normalPause, max(s.limits.shortLeadTime()/8, 100*time.Millisecond))
-	pause := normalPause
+	pause := min(s.limits.Ahead/4, max(s.limits.shortLeadTime()/4, 100*time.Millisecond))
 	for node.WaitAligned(ctx, s.host.Clock, pause) == nil {
-		due, moreSoon := s.dueSegments()
-		for len(due) > 0 && s.replica.IsLeader() && ctx.Err() == nil {
+		for s.replica.IsLeader() && ctx.Err() == nil {
+			due := s.dueSegments()
+			if len(due) == 0 {
+				break
+			}
 			if err := s.proposeReloads(ctx, due); err != nil && ctx.Err() == nil {
 				s.host.Log.Warn("delayed messages could not be reloaded; trying again", "slot", s.number, "error", err)
+				_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
 				break
 			}
 			s.paceIfDiskIsFull(ctx)
-			due, moreSoon = s.dueSegments()
-		}
-		pause = normalPause
-		if moreSoon {
-			pause = shortPause
 		}
 	}
 }
 
-// dueSegments returns the segments that must be reloaded now. moreSoon is true if the caller should poll more often,
-// because other segments will be due soon, or are held back for lack of memory.
-func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
+// dueSegments returns the segments that must be reloaded now.
+func (s *Slot) dueSegments() []queue.PendingReload {
 	nowMs := s.replica.NowMs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +61,6 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 		LongMs:  nowMs + s.limits.Ahead.Milliseconds(),
 		ShortMs: nowMs + s.limits.shortLeadTime().Milliseconds(),
 	}
-	heldBack := false // set by reloadUntilMs if a partition lacks the memory to reload ahead of time
 	// reloadUntilMs returns the due time up to which a partition's messages should be in memory.
 	reloadUntilMs := func(id queue.PartitionID, shortDelays bool) int64 {
 		_, waitsForPeer := s.backlog.fetching[id]
@@ -77,14 +71,13 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 		case !s.limits.Budget.Plan().HasSpareMemory(id.Queue, s.limits.SegmentMessages):
 			// Memory is short, so messages are reloaded only when they are due. They can then be spilled again, like any
 			// visible message.
-			heldBack = true
 			return nowMs
 		case shortDelays:
 			return latest.ShortMs
 		}
 		return latest.LongMs
 	}
-	due, nextShortDueMs := s.state.DueSegments(latest, reloadUntilMs, s.mayReload, reloadsMax)
+	due := s.state.DueSegments(latest, reloadUntilMs, s.mayReload, reloadsMax)
 
 	// The list is ordered in passes. The first pass has the first segment of each partition, the second pass has the
 	// second segment of each, and so on. Within a pass, the partition IDs rise.
@@ -95,7 +88,5 @@ func (s *Slot) dueSegments() (due []queue.PendingReload, moreSoon bool) {
 	for n < len(due) && due[n].Partition.Compare(due[n-1].Partition) > 0 {
 		n++
 	}
-	// If a short delay ends within two normal polls (Ahead/2), the next normal poll could be too late for it.
-	shortDelayEndsSoon := nextShortDueMs <= nowMs+s.limits.Ahead.Milliseconds()/2
-	return due[:n], heldBack || shortDelayEndsSoon
+	return due[:n]
 }

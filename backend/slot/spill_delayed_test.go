@@ -198,3 +198,21 @@ func TestADelayedMessageThatSpillsIsNotReloadedAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// A restart, a snapshot or a migration can bring segments that are about to be due. Here a spill does.
+func TestASegmentThatAppearsShortlyBeforeItIsDueIsReloadedInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		settings := queue.Settings{Name: "q", Version: 1, RetentionMs: time.Hour.Milliseconds()}
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: &settings}).Code)
+		for range 10 {
+			send := queue.Send{Body: []byte("x"), DelayMs: 1000}
+			s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{send}})
+			spill := &queue.Spill{MaxMessages: 1, DueMs: 1, ShortDelays: true}
+			require.Len(t, s.do(t, queue.Command{Kind: queue.KindSpill, Spill: spill}).SpilledSeqs, 1)
+			time.Sleep(1100 * time.Millisecond)
+			receive := queue.Receive{Max: 1, VisibilityMs: time.Minute.Milliseconds()}
+			require.Len(t, s.do(t, queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &receive}).Messages, 1)
+		}
+	})
+}
