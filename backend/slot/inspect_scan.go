@@ -54,7 +54,8 @@ func (s *Slot) withScanner(ctx context.Context, id queue.PartitionID,
 	return ctx.Err()
 }
 
-// readForScan returns the records of a segment, or no bytes if no reachable host can read them.
+// readForScan returns the records of a segment, or no bytes if no reachable host can read them. Operators are then
+// warned.
 func (s *Slot) readForScan(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -78,6 +79,7 @@ func (s *Slot) readForScan(ctx context.Context, segment *queue.Segment) ([]byte,
 	case !isInUse():
 		return nil, errSegmentMoved
 	default:
+		s.reportLostSegment(segment, err)
 		return nil, nil
 	}
 }

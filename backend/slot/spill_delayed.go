@@ -31,8 +31,8 @@ func (b *Backlog) shortLeadTime() time.Duration { return b.Ahead / 30 }
 // reloadDelayed reloads segments of delayed messages before they are due, until ctx ends.
 //
 // It polls several times within the short lead time, even if no segment is due soon. Segments that are already due can
-// appear at any time: after a restart, with a snapshot, or with a migration. A poll visits only the partitions that have
-// such segments.
+// appear at any time: after a restart, with a snapshot, or with a migration. A poll visits only the partitions that
+// have such segments.
 func (s *Slot) reloadDelayed(ctx context.Context) {
 	pause := min(s.limits.Ahead/4, max(s.limits.shortLeadTime()/4, 100*time.Millisecond))
 	for node.WaitAligned(ctx, s.host.Clock, pause) == nil {

@@ -216,3 +216,17 @@ func TestASegmentThatAppearsShortlyBeforeItIsDueIsReloadedInTime(t *testing.T) {
 		}
 	})
 }
+
+func TestOperatorsAreWarnedOfDamageThatAScanFinds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startWithReminders(t, 100, time.Hour)
+		damaged := slices.Collect(s.stateSegments().All())[0]
+		rotSegment(t, s, s.host.Disk.(*memdisk.Disk), &damaged, damaged.Size/2)
+		require.Nil(t, s.reportedLoss())
+		page, err := s.Scan(t.Context(), partition, &queue.ScanQuery{Limit: queue.ScanMax})
+		require.NoError(t, err)
+		require.True(t, page.Incomplete)
+		require.NotNil(t, s.reportedLoss())
+		require.Equal(t, damaged.Messages, s.reportedLoss().Messages)
+	})
+}

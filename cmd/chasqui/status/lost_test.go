@@ -168,7 +168,7 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 		output = drill.RunCommand(t, "queue give-up orders")
 		return strings.Contains(output, "add --save FILE --yes")
 	}, drill.Patience, 100*time.Millisecond, "%s", output)
-	require.Contains(t, output, "10 messages of orders would be lost, except for the 10 that can still be read",
+	require.Contains(t, output, "10 messages of orders would be lost, except for up to 10 that can still be read",
 		"the wrong byte is within a body")
 	require.Contains(t, drill.RunCommand(t, "queue give-up orders --yes"), "specify a new file with --save")
 	output = drill.RunCommand(t, "queue give-up orders --yes -o json --save "+saved)

@@ -223,7 +223,7 @@ func (c *giveUpCommand) saveAndGiveUp(ctx context.Context, g *cli.Global, admin 
 		return cli.Misused("nothing has changed. %s of %s would be lost, and none can still be read; add --yes to proceed",
 			report.count(), c.Name)
 	case !c.Yes:
-		return cli.Misused("nothing has changed. %s of %s would be lost, except for the %d that can still be read; "+
+		return cli.Misused("nothing has changed. %s of %s would be lost, except for up to %d that can still be read; "+
 			"add --save FILE --yes to proceed", report.count(), c.Name, total.Readable)
 	case total.Readable > 0 && c.Save == "":
 		return cli.Misused("nothing has changed. %s can still be read: specify a new file with --save",
