@@ -112,6 +112,7 @@ var allErrors = map[string]errorRow{
 	"metadata.ErrUnavailable":    {waits, metadata.ErrUnavailable},
 	"metadata.ErrUnknownOutcome": {waits, metadata.ErrUnknownOutcome},
 	"metadata.ErrConflict":       {waits, metadata.ErrConflict},
+	"metadata.ErrPreparing":      {fate: foreign},
 	"metadata.ErrInvalidRequest": {waits, metadata.ErrInvalidRequest},
 	"metadata.ErrRefused":        {waits, metadata.ErrRefused},
 	"metadata.LevelError":        {waits, &metadata.LevelError{Level: 99}},

@@ -34,6 +34,7 @@ var corrected = map[string]string{
 	"chasqui export -o json: .queues[].left_out string": "it was undocumented, and never printed",
 	"chasqui export -o json: .leaderless_left_out bool": "it was undocumented, and always false",
 	"problem limit-ahead":                               "it was reported only below level 11",
+	"chasqui msg peek --read: default 100000":           "a search of a longer queue missed messages",
 	"chasqui status -o json: .metadata[].error string":  "it was an undocumented copy of .metadata[].reason",
 }
 
