@@ -95,21 +95,24 @@ func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 // The hosts restart in between, so nothing that they kept in memory helps.
 func TestAnIdleGroupKeepsTheTimeOnWhichItsClocksAgreed(t *testing.T) {
 	for _, wrong := range []int64{-yearMs, yearMs} {
-		runVirtual(t, fmt.Sprint(wrong), func(t *testing.T) {
-			c := newTestCluster(t, 3, testConfig())
-			time.Sleep(5 * time.Second)
-			for _, h := range c.hosts {
-				h.stop()
-			}
-			c.hosts[1].clockAhead = time.Duration(wrong) * time.Millisecond
-			c.hosts[1].start()
-			c.hosts[2].start()
+		for _, nextLeader := range []int{1, 2} {
+			runVirtual(t, fmt.Sprintf("error %d ms, leader %d", wrong, nextLeader), func(t *testing.T) {
+				c := newTestCluster(t, 3, testConfig())
+				time.Sleep(5 * time.Second)
+				for _, h := range c.hosts {
+					h.stop()
+				}
+				c.hosts[1].clockAhead = time.Duration(wrong) * time.Millisecond
+				c.hosts[nextLeader].preferred = true
+				c.hosts[1].start()
+				c.hosts[2].start()
 
-			leader := c.leader(t)
-			_, err := leader.propose("first")
-			require.NoError(t, err)
-			require.InDelta(t, time.Now().UnixMilli(), leader.replica.NowMs(), 2000)
-		})
+				leader := c.leader(t)
+				_, err := leader.propose("first")
+				require.NoError(t, err)
+				require.InDelta(t, time.Now().UnixMilli(), leader.replica.NowMs(), 2000)
+			})
+		}
 	}
 }
 

@@ -175,6 +175,7 @@ type testHost struct {
 	fault    string
 	// clockAhead is the error of its wall clock.
 	clockAhead time.Duration
+	preferred  bool // start with Config.Preferred, which host-0 always has
 
 	running bool
 	tasks   *node.Tasks
@@ -192,6 +193,24 @@ type skewedClock struct {
 }
 
 func (c skewedClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
+
+// skewedContext has its deadline in the time of a skewedClock.
+type skewedContext struct {
+	context.Context
+	ahead time.Duration
+}
+
+func (c skewedContext) Deadline() (time.Time, bool) {
+	deadline, ok := c.Context.Deadline()
+	return deadline.Add(c.ahead), ok
+}
+
+// withTimeout returns the context of a caller on this host. As in a real process, its deadline comes from the clock
+// with which the replica compares it.
+func (h *testHost) withTimeout(timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	return skewedContext{Context: ctx, ahead: h.clockAhead}, cancel
+}
 
 type testCluster struct {
 	cfg     Config
@@ -287,7 +306,7 @@ func (h *testHost) start() {
 	h.machine = &logMachine{unrestored: h.damage, restores: h.restores, fault: h.fault}
 	cfg := h.cluster.cfg
 	cfg.HostID = h.id
-	cfg.Preferred = h.id == "host-0"
+	cfg.Preferred = h.id == "host-0" || h.preferred
 	cfg.Rejoin = h.rejoin
 	if h.newest > 0 {
 		cfg.Supports = level.Range{Oldest: max(1, h.newest-1), Newest: h.newest}
@@ -329,7 +348,7 @@ func (c *testCluster) leader(t *testing.T) *testHost {
 	eventually(t, "a leader that can commit", func() bool {
 		for _, h := range c.hosts {
 			if h.running && h.replica.IsLeader() {
-				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+				ctx, cancel := h.withTimeout(time.Second)
 				err := h.replica.ReadBarrier(ctx)
 				cancel()
 				if err == nil {
@@ -344,7 +363,7 @@ func (c *testCluster) leader(t *testing.T) *testHost {
 }
 
 func (h *testHost) propose(operation string) (int, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := h.withTimeout(patience)
 	defer cancel()
 	result, err := h.replica.Propose(ctx, []byte(operation))
 	if err != nil {
