@@ -32,6 +32,8 @@ type client struct {
 	leaves bool
 	// single says that no request is tried again.
 	single bool
+	// repeated says that a request has been tried again after an attempt with an unknown outcome.
+	repeated bool
 }
 
 func newClient(env Env, random *rand.Rand, endpoint string) *client {
@@ -81,6 +83,7 @@ func (c *client) call(action string, body []byte, wait time.Duration) reply {
 			return r
 		case again && e.try < TriesMax && !c.single:
 			if result == maybe {
+				c.repeated = true
 				r.doubtful = true
 				if c.doubts != nil {
 					c.doubts()

@@ -86,14 +86,18 @@ func Call(env Env, name, endpoint string, key *Key, action string, request any, 
 
 // Call is like the function Call, but Requests and EpisodeMessages count the request. So it may send and receive
 // messages before checkers compare the cluster's counts with those of the clients.
-func (r *Run) Call(env Env, name, endpoint string, key *Key, action string, request any) ([]byte, error) {
+//
+// repeated is true if an earlier attempt of the request may have had an effect.
+func (r *Run) Call(env Env, name, endpoint string, key *Key, action string, request any) (response []byte,
+	repeated bool, err error) {
 	body, err := json.Marshal(request)
 	if err != nil {
-		return nil, fmt.Errorf("encode a request: %w", err)
+		return nil, false, fmt.Errorf("encode a request: %w", err)
 	}
 	c := newClient(env, randomNow(env, name), endpoint)
 	c.tried = r.triedUnrecorded
-	return c.once(key, action, body, 0)
+	response, err = c.once(key, action, body, 0)
+	return response, c.repeated, err
 }
 
 // CallSTS is Call for an action of STS.

@@ -245,6 +245,8 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		// A single machine waits for its clock to be corrected.
 	case end.Code == ExitError && m.Removing && causes.Has(exitcause.Removed):
 		m.Presence = Removed // the operator was not told that it was done
+	case end.Code == ExitError && m.Removing && causes.Has(exitcause.NeedsInvitation):
+		m.Presence = Removed // before it had joined, which revokes its invitation
 	case end.Code == ExitError && causes.Has(exitcause.JoinUndecided) && c.Hooks.FaultSince(m.StartedAt):
 		// A host tries to join only for some time.
 	case end.Code == ExitError && m.Invited && causes.Has(exitcause.NoManagerToken):

@@ -226,5 +226,6 @@ func (w *declaredQueues) Check() error {
 }
 
 func (w *declaredQueues) call(endpoint, action string, request any) ([]byte, error) {
-	return w.Clients.Call(w.Operator, "declared-queues", endpoint, w.AwaitKey(), action, request)
+	response, _, err := w.Clients.Call(w.Operator, "declared-queues", endpoint, w.AwaitKey(), action, request)
+	return response, err
 }

@@ -46,6 +46,8 @@ type takes struct {
 	working bool
 	// latest describes the latest response, for the report of a workload that does not end.
 	latest string
+	// repeated is true if an earlier attempt of the latest request may have had an effect.
+	repeated bool
 }
 
 // takenMessage is what the workload knows of a message.
@@ -105,7 +107,8 @@ func (w *takes) call(action, queue string, request map[string]any, response any)
 	if queue != "" {
 		request["QueueUrl"] = queueURL(queue)
 	}
-	body, err := w.Clients.Call(w.Operator, takesName, cluster.Endpoint, w.AwaitKey(), action, request)
+	body, repeated, err := w.Clients.Call(w.Operator, takesName, cluster.Endpoint, w.AwaitKey(), action, request)
+	w.repeated = repeated
 	w.latest = fmt.Sprintf("%s on %s: %.600s (error: %v)", action, queue, body, err)
 	if err != nil {
 		w.Operator.Sleep(cluster.RetryPause)
@@ -269,6 +272,7 @@ func (w *takes) takeSome(found []scannedMessage) {
 		if w.inspect("ChasquiTakeMessages", w.from, request, &taken) != nil {
 			continue
 		}
+		mayHaveBegun = mayHaveBegun || w.repeated
 		var open []scannedMessage
 		for i, outcome := range taken.Outcomes {
 			switch status := outcome.Status; {
