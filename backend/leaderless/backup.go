@@ -96,7 +96,7 @@ func (m *Member) captureFrom(backup uint64, goal vector) bool {
 	m.expire(now)
 	c := &capture{queues: map[uint64]*sorted.Set[message]{}, atMs: m.ms(now)}
 	for id, q := range m.machine.queues {
-		c.queues[id] = q.messages.Clone()
+		c.queues[id] = new(q.messages.Clone())
 	}
 	m.backups.captures.Put(backup, c, now)
 	return true

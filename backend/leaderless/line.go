@@ -65,12 +65,12 @@ func comparePlaces(a, b *place) int {
 // line holds the messages of a queue, indexed by dot and by time. Each message is in exactly one of hidden and visible.
 // A new or changed message starts in hidden, and only advance moves it to visible.
 type line struct {
-	messages *sorted.Set[message]
+	messages sorted.Set[message]
 	// visible has a non-empty index for each sending boot, ordered by sentMs, because the host that accepted a message
 	// determines which host delivers it.
 	visible map[Boot]*sorted.Set[place]
 	// hidden is ordered by visibleAtMs. delayed counts the messages in it that were never received.
-	hidden  *sorted.Set[place]
+	hidden  sorted.Set[place]
 	delayed int
 	size    int64 // of bodies and attributes
 }
@@ -153,7 +153,7 @@ func (l *line) advance(nowMs int64) {
 		l.unplace(&m)
 		b := m.dot.boot()
 		if l.visible[b] == nil {
-			l.visible[b] = sorted.New(comparePlaces)
+			l.visible[b] = new(sorted.New(comparePlaces))
 		}
 		l.visible[b].ReplaceOrInsert(place{m.sentMs, m.dot})
 	}

@@ -29,7 +29,7 @@ type queueSnapshot struct {
 	settings settings
 	purged   vector
 	counters queue.Counters
-	messages *sorted.Set[message]
+	messages sorted.Set[message]
 }
 
 func (m *machine) snapshot() *snapshot {

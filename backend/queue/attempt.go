@@ -107,8 +107,8 @@ func (s *State) HasAttempt(id PartitionID, attemptID string) bool {
 
 // attemptTable holds the attempts of the last AttemptMs.
 type attemptTable struct {
-	entries *sorted.Set[attempt] // sorted by receivedMs, and then by ID
-	times   map[string]int64     // maps an attempt's ID to its key in entries, receivedMs; nil while there are none
+	entries sorted.Set[attempt] // sorted by receivedMs, and then by ID
+	times   map[string]int64    // maps an attempt's ID to its key in entries, receivedMs; nil while there are none
 }
 
 func newAttemptTable() attemptTable {

@@ -50,7 +50,7 @@ const (
 type tenant struct {
 	group string
 	// ready has the keys of the visible messages, in queue order.
-	ready *sorted.Set[timeKey]
+	ready sorted.Set[timeKey]
 	// readyKey is the first key in ready. It represents the whole tenant in the partition's index, partition.ready.
 	readyKey timeKey
 	// notInReady is true if partition.ready has no key for the tenant; see atInFlightLimit.
@@ -167,7 +167,7 @@ type fairness struct {
 	inFlight int
 	// loads holds the load of each tenant. Snapshots contain the processing times, because unlike the counts of messages
 	// in flight, they cannot be rebuilt from the messages.
-	loads *sorted.Set[tenantLoad]
+	loads sorted.Set[tenantLoad]
 	// processingTime is that of all messages. It is measured only while loads is not empty.
 	processingTime meter
 }

@@ -294,7 +294,7 @@ func TestTransferLimits(t *testing.T) {
 	require.Equal(t, Stats{}, r.stats(r.target, targetID), "all or nothing")
 	p := r.target.partitions[targetID]
 	for i := range OriginsMax {
-		p.lastMoveByOrigin[PartitionID{Queue: uint64(100 + i)}] = arrival{number: 1, atMs: r.nowMs}
+		p.setLastMove(PartitionID{Queue: uint64(100 + i)}, arrival{number: 1, atMs: r.nowMs})
 	}
 	c.Transfer.Messages = c.Transfer.Messages[:1]
 	p.lastMoveByOrigin[PartitionID{Queue: 200}] = arrival{number: 1, atMs: r.nowMs - 1}

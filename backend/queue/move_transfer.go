@@ -123,7 +123,7 @@ func (p *partition) executeTransfer(c *Command) *Result {
 		}
 	}
 	last.atMs = p.clockMs
-	p.lastMoveByOrigin[t.Origin] = last
+	p.setLastMove(t.Origin, last)
 	return &Result{}
 }
 
@@ -200,4 +200,12 @@ func (p *partition) forgetOldestOrigin(origin PartitionID) {
 		return cmp.Or(cmp.Compare(p.lastMoveByOrigin[a].atMs, p.lastMoveByOrigin[b].atMs), a.Compare(b))
 	})
 	delete(p.lastMoveByOrigin, oldest)
+}
+
+// setLastMove records the latest move that has arrived from origin.
+func (p *partitionState) setLastMove(origin PartitionID, latest arrival) {
+	if p.lastMoveByOrigin == nil {
+		p.lastMoveByOrigin = map[PartitionID]arrival{}
+	}
+	p.lastMoveByOrigin[origin] = latest
 }

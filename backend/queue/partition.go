@@ -65,11 +65,11 @@ func (id PartitionID) Compare(other PartitionID) int {
 //	FIFO      the first message of each group, if it is visible     the same
 type partition struct {
 	partitionState
-	ready  *sorted.Set[timeKey]
-	hidden *sorted.Set[timeKey]
+	ready  sorted.Set[timeKey]
+	hidden sorted.Set[timeKey]
 	// deadLettersByAge indexes the dead letters of a standard queue by the time of their original send. Their retention
 	// counts from that time, so they may expire before messages with lower sequence numbers. See keepsOriginalAge.
-	deadLettersByAge *sorted.Set[ageKey]
+	deadLettersByAge sorted.Set[ageKey]
 	// delayedCount counts the delayed messages in hidden; the others are in flight.
 	delayedCount int
 	// unreadCount counts the visible messages of a standard queue that have never been received.
@@ -86,7 +86,7 @@ type partition struct {
 	tenants map[string]*tenant
 	// Message bodies may point into the buffers of Raft entries (entrymemory.go). An extent tracks this partition's use of
 	// one such buffer. memory points to State.memory, which tracks the buffers for the whole slot.
-	extents      *sorted.Set[*extent]
+	extents      sorted.Set[*extent]
 	newestExtent *extent
 	memory       *bufferTracker
 	// lastSender is the sender ID of the latest send. Consecutive messages of one sender share this string.
@@ -138,10 +138,10 @@ type partitionState struct {
 	// assigned to a move. A message that is marked for a move stays in messages, because its retention continues, but is
 	// in neither ready nor hidden.
 	lastMove uint64
-	moves    *sorted.Set[move]
+	moves    sorted.Set[move]
 	// tasks are the message move tasks, the newest first. Snapshots share the slice, so it is never changed in place.
 	tasks []TaskState
-	// lastMoveByOrigin has the latest move that arrived from each partition of another queue.
+	// lastMoveByOrigin has the latest move that arrived from each partition of another queue. It may be nil.
 	lastMoveByOrigin map[PartitionID]arrival
 	// payers has the usage counters of each paying account; see billing_counters.go.
 	payers []payer
@@ -178,7 +178,6 @@ func newPartition(id PartitionID, settings Settings, nowMs int64, memory *buffer
 			dedup:             newDedupTable(),
 			attempts:          newAttemptTable(),
 			moves:             sorted.New(compareMoves),
-			lastMoveByOrigin:  map[PartitionID]arrival{},
 			fairness:          newFairness(),
 		},
 		ready:            sorted.New(compareTimeKeys),
@@ -200,6 +199,11 @@ func (p *partition) shrink() {
 	p.hidden.Shrink()
 	p.extents.Shrink()
 	p.dedup.entries.Shrink()
+	for _, l := range [...]*segmentList{p.spilledMain, p.spilledDelayed, p.spilledTenants, p.bodySegments} {
+		if l != nil {
+			l.closed.Shrink()
+		}
+	}
 	p.groups = shrunk(p.groups)
 	p.tenants = shrunk(p.tenants)
 	if p.extents.Len() == 0 { // it would keep the bookkeeping of a Raft entry in memory

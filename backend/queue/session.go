@@ -31,7 +31,7 @@ type session struct {
 	lastMs int64
 	// results caches results by the Seq of their commands. New ones are nearly always added at the end, and old ones are
 	// removed from the beginning.
-	results *sorted.Set[cachedResult]
+	results sorted.Set[cachedResult]
 	// removedBytes is the total size of the messages that exist only in results. A receive from an at-most-once queue
 	// removes its messages from the partition, and leaves them in its cached result.
 	removedBytes int64

@@ -146,7 +146,7 @@ type Snapshot struct {
 type capturedSession struct {
 	id, lowWater uint64
 	lastMs       int64
-	results      *sorted.Set[cachedResult]
+	results      sorted.Set[cachedResult]
 }
 
 type tombstone struct {
@@ -205,10 +205,7 @@ func (p *partition) capture() partitionState {
 	state.moves = p.moves.Clone()
 	state.payers = slices.Clone(p.payers)
 	state.lastMoveByOrigin = maps.Clone(p.lastMoveByOrigin)
-	state.fairness.loads = nil
-	if p.fairness.loads.Len() > 0 { // few partitions have any, so most save the allocation
-		state.fairness.loads = p.fairness.loads.Clone()
-	}
+	state.fairness.loads = p.fairness.loads.Clone()
 	return state
 }
 
@@ -331,7 +328,7 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 			p.payers[i].thisHour.encode(w)
 		})
 	}
-	if p.fairness.loads != nil { // first the load of all messages, and then that of each message group
+	if p.fairness.loads.Len() > 0 { // first the load of all messages, and then that of each message group
 		p.writeLoad(out, tenantLoad{inFlight: p.fairness.inFlight, processingTime: p.fairness.processingTime})
 		p.fairness.loads.Ascend(func(l tenantLoad) bool {
 			p.writeLoad(out, l)

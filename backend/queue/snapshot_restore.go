@@ -452,7 +452,7 @@ func (rs *restorer) readArrival(r *msgpack.Reader) {
 	case rs.partition == nil:
 		r.Fail("arrival without a partition")
 	default:
-		rs.partition.lastMoveByOrigin[id] = a
+		rs.partition.setLastMove(id, a)
 	}
 }
 

@@ -89,7 +89,7 @@ func (t *fetchedTable) has(id [16]byte) bool {
 // remember stores an entry. It replaces an existing entry with the same ID.
 func (t *fetchedTable) remember(entry fetchedID) {
 	if t.entries == nil {
-		t.entries = sorted.New(compareFetched)
+		t.entries = new(sorted.New(compareFetched))
 		t.ids = map[[16]byte]fetchedID{}
 	}
 	if old, ok := t.ids[entry.id]; ok {
@@ -166,7 +166,7 @@ func (t *fetchedTable) capture() fetchedTable {
 	if t.entries == nil {
 		return fetchedTable{}
 	}
-	return fetchedTable{entries: t.entries.Clone(), source: t.source}
+	return fetchedTable{entries: new(t.entries.Clone()), source: t.source}
 }
 
 // write adds the entries to a snapshot. The numbers of sources are left out: it writes only whether a message is known

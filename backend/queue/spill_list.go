@@ -13,7 +13,7 @@ import (
 // whole segment is removed.
 type segmentList struct {
 	// closed has the closed segments, ordered by position.
-	closed *sorted.Set[segment]
+	closed sorted.Set[segment]
 	// active gets the new messages. It comes after the closed segments, and may be empty.
 	active segment
 	// maxMessages is how many messages a segment may have, as the latest spill command said.

@@ -97,7 +97,7 @@ func (z *sizes) add(other *sizes, sign int) {
 type summaries struct {
 	byID  map[PartitionID]*summary
 	sum   sizes
-	lists [worklistCount]*sorted.Set[listEntry]
+	lists [worklistCount]sorted.Set[listEntry]
 	// changed has the partitions whose summaries are outdated, including those that have left the slot.
 	changed map[PartitionID]struct{}
 	// unreported has the partitions that were summarized since the last call of TakeHoldings.
@@ -268,7 +268,7 @@ func (s *State) lockedWindowKey(id PartitionID) int64 {
 // listed iterates over the members of a worklist whose keys are at most keyMax. The caller must not change the state
 // meanwhile.
 func (s *State) listed(list worklist, keyMax int64) iter.Seq[*partition] {
-	members := s.summarized().lists[list]
+	members := &s.summarized().lists[list]
 	return func(yield func(*partition) bool) {
 		members.Ascend(func(e listEntry) bool { return e.key <= keyMax && yield(s.partitions[e.id]) })
 	}

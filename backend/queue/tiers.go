@@ -20,7 +20,7 @@ import (
 // tiers are the places where a partition keeps its messages. Each segment list is nil while it is empty.
 type tiers struct {
 	// messages are the resident messages: they are in the indexes, and receives find them.
-	messages *sorted.Set[message]
+	messages sorted.Set[message]
 	// spilledMain has the segments of the main backlog; see spill.go.
 	spilledMain *segmentList
 	// spilledDelayed has the segments of delayed messages; see spill_delayed.go.

@@ -16,8 +16,8 @@
 package sorted
 
 import (
-	"reflect"
 	"slices"
+	"unsafe"
 
 	"github.com/google/btree"
 )
@@ -39,85 +39,97 @@ const (
 
 // Set is a set of values of type T in ascending order. New makes one.
 //
+// A host may have a million sets, most of them small or empty. So a Set is small, and is meant to be a field of its
+// user's struct, where it costs the garbage collector no object. An assignment moves a set: only one of the two
+// variables may be used afterwards. Clone makes a second set.
+//
 // A Set is not safe for concurrent use, not even for reading. A clone is independent: one goroutine may use it while
 // another uses the original.
 type Set[T any] struct {
-	compare    func(a, b *T) int
-	pageValues int // the number of values in a full page
-	len        int
-	// owner marks the pages that this set may write to. Other pages are shared with a clone. It is nil until the
-	// first write.
-	owner *owner
-	// index has all pages, ordered by their first values. No page is empty. A page's first value may change without an
-	// update of the index, because the new first value is still between the neighbouring pages. The index is nil until
-	// the set has a second page, because a host may have a million sets, most of them small or empty.
-	index *btree.BTreeG[*page[T]]
-	// last is the last page, nil if there is none. recent is the page that was searched for most recently, nil if it
-	// is not known.
-	last, recent *page[T]
-	// wanted has the value to find, and search the other variables of a search in the index. The compare function and the
-	// index get pointers to them, so local variables would escape to the heap at every search. The set reuses these
-	// instead. Each is nil until it is needed.
-	wanted *[1]T
-	search *search[T]
+	compare func(a, b *T) int
+	len     int
+	// last is the last page, nil if there is none.
+	last *page[T]
+	// index is nil until the set has a second page.
+	index *index[T]
+	// owner marks the pages that this set may write to. Other pages may be shared with a clone. It is nil until it is
+	// needed.
+	owner *owner[T]
 }
 
-// search has the variables of a search in the index.
-type search[T any] struct {
-	// wanted is a page that contains only Set.wanted. It is the key for searching the index.
+// index has all pages of a set, ordered by their first values. No page is empty. A page's first value may change
+// without an update of the index, because the new first value is still between the neighbouring pages.
+type index[T any] struct {
+	*btree.BTreeG[*page[T]]
+	// recent is the page that was searched for most recently, nil if it is not known.
+	recent *page[T]
+
+	// The tree gets pointers to the variables of a search, so local variables would escape to the heap at every search.
+
+	// wanted is a page that contains only owner.wanted. It is the key of the search.
 	wanted page[T]
 	found  *page[T]
-	// find is a visitor of the index that writes to found.
+	// find is a visitor of the tree that writes to found.
 	find func(*page[T]) bool
 }
 
-// owner is a token whose address identifies the set that may write to a page. It must not have size 0, because such
-// values may share an address.
-type owner struct{ _ byte }
+func newIndex[T any](tree *btree.BTreeG[*page[T]]) *index[T] {
+	x := &index[T]{BTreeG: tree}
+	x.find = func(p *page[T]) bool {
+		x.found = p
+		return false
+	}
+	return x
+}
+
+// owner is a token whose address identifies the set that may write to a page.
+type owner[T any] struct {
+	// wanted has the value that this set is looking for. The compare function gets a pointer to it, so a local variable
+	// would escape to the heap.
+	wanted [1]T
+}
 
 // page is a leaf: values in order.
 type page[T any] struct {
-	owner  *owner
+	owner  *owner[T]
 	values []T
 }
 
 // New returns an empty set that is ordered by compare. compare returns a negative number if a comes before b, a
 // positive number if a comes after b, and 0 if they are equal. The set holds at most one of several equal values.
-// compare must neither change the values nor keep the pointers.
-func New[T any](compare func(a, b *T) int) *Set[T] {
-	return new(Set[T]).Init(compare)
-}
+// compare must neither change the values nor keep the pointers. T must not have size 0.
+func New[T any](compare func(a, b *T) int) Set[T] { return Set[T]{compare: compare} }
 
-// Init is like New, for a set that is part of a larger allocation. It returns s.
-func (s *Set[T]) Init(compare func(a, b *T) int) *Set[T] {
-	*s = Set[T]{compare: compare, pageValues: max(minPageValues, pageBytes/int(reflect.TypeFor[T]().Size()))}
-	return s
+// pageValues returns the number of values in a full page.
+func (s *Set[T]) pageValues() int {
+	var value T
+	return max(minPageValues, pageBytes/int(unsafe.Sizeof(value)))
 }
 
 // Clone returns a set with the same values. It copies no value, so its time does not depend on their number. Both
 // sets share all pages. Before one of them writes to a page, it copies that page.
-func (s *Set[T]) Clone() *Set[T] {
+func (s *Set[T]) Clone() Set[T] {
 	s.owner = nil // s no longer owns its pages either
-	clone := &Set[T]{compare: s.compare, pageValues: s.pageValues, len: s.len, last: s.last}
+	clone := Set[T]{compare: s.compare, len: s.len, last: s.last}
 	if s.index != nil {
-		clone.index = s.index.Clone()
+		clone.index = newIndex(s.index.Clone())
 	}
 	return clone
 }
 
 // Shrink frees the spare capacity of a set with few values. Removals keep it, because more values usually follow.
 func (s *Set[T]) Shrink() {
-	if s.len*shrinkBelow > s.pageValues {
+	if s.len*shrinkBelow > s.pageValues() {
 		return
 	}
-	shrunk := Set[T]{compare: s.compare, pageValues: s.pageValues, len: s.len}
+	shrunk := Set[T]{compare: s.compare, len: s.len}
 	if s.len > 0 {
 		values := make([]T, 0, s.len)
 		s.Ascend(func(x T) bool {
 			values = append(values, x)
 			return true
 		})
-		shrunk.last = &page[T]{owner: shrunk.ownerToken(), values: values}
+		shrunk.last = &page[T]{values: values} // it has no owner, so the next write copies it
 	}
 	*s = shrunk
 }
@@ -180,16 +192,16 @@ func (s *Set[T]) ReplaceOrInsert(x T) (T, bool) {
 // push appends x after all other values.
 func (s *Set[T]) push(x T) {
 	s.len++
-	if s.last != nil && len(s.last.values) < s.pageValues {
+	if s.last != nil && len(s.last.values) < s.pageValues() {
 		p := s.writable(s.last)
 		if n := len(p.values); n == cap(p.values) { // doubles the capacity, but not beyond a full page
-			p.values = append(make([]T, 0, min(s.pageValues, max(s.firstValues(), 2*n))), p.values...)
+			p.values = append(make([]T, 0, min(s.pageValues(), max(s.firstValues(), 2*n))), p.values...)
 		}
 		p.values = append(p.values, x)
 		return
 	}
 
-	capacity := s.pageValues // more appends will probably follow
+	capacity := s.pageValues() // more appends will probably follow
 	if s.last == nil {
 		capacity = s.firstValues()
 	}
@@ -202,7 +214,7 @@ func (s *Set[T]) push(x T) {
 
 // firstValues returns the initial capacity of the first page.
 func (s *Set[T]) firstValues() int {
-	if s.pageValues < pageBytes/smallValueBytes {
+	if s.pageValues() < pageBytes/smallValueBytes {
 		return 1
 	}
 	return firstValues
@@ -214,7 +226,7 @@ func (s *Set[T]) addPage(p *page[T]) {
 		compare := s.compare // clones share less, so it must not refer to s
 		less := func(a, b *page[T]) bool { return compare(&a.values[0], &b.values[0]) < 0 }
 		// The free list of nodes has size 0, because an idle queue should take little memory.
-		s.index = btree.NewWithFreeListG(indexDegree, less, btree.NewFreeListG[*page[T]](0))
+		s.index = newIndex(btree.NewWithFreeListG(indexDegree, less, btree.NewFreeListG[*page[T]](0)))
 		s.index.ReplaceOrInsert(s.last)
 	}
 	s.index.ReplaceOrInsert(p)
@@ -252,9 +264,9 @@ func (s *Set[T]) descendPages(start *page[T], visit func(*page[T]) bool) {
 func (s *Set[T]) insert(p *page[T], at int, x T) {
 	s.len++
 	p = s.writable(p)
-	if len(p.values) >= s.pageValues { // split the full page
+	if len(p.values) >= s.pageValues() { // split the full page
 		half := len(p.values) / 2
-		second := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, s.pageValues), p.values[half:]...)}
+		second := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, s.pageValues()), p.values[half:]...)}
 		clear(p.values[half:])
 		p.values = p.values[:half]
 		s.addPage(second)
@@ -270,7 +282,9 @@ func (s *Set[T]) insert(p *page[T], at int, x T) {
 	p.values = append(p.values, none)
 	copy(p.values[at+1:], p.values[at:])
 	p.values[at] = x
-	s.recent = p
+	if s.index != nil {
+		s.index.recent = p
+	}
 }
 
 // Delete removes the value that is equal to x and returns it, or returns false if there is none.
@@ -328,12 +342,12 @@ func (s *Set[T]) drop(p *page[T]) {
 	if s.len == 0 {
 		s.index = nil
 		s.last = nil
-	} else {
-		s.index.Delete(p)
-		s.last, _ = s.index.Max()
+		return
 	}
-	if p == s.recent {
-		s.recent = nil
+	s.index.Delete(p)
+	s.last, _ = s.index.Max()
+	if p == s.index.recent {
+		s.index.recent = nil
 	}
 }
 
@@ -448,18 +462,16 @@ func (s *Set[T]) seek(x T) (p *page[T], at int, found bool) {
 
 	// Find the page. Try the last one and the most recently used one before searching the index.
 	last := s.last
-	recent := s.recent
 	switch {
 	case s.compare(wanted, &last.values[len(last.values)-1]) > 0:
 		return last, len(last.values), false
 	case s.index == nil || s.compare(wanted, &last.values[0]) >= 0:
 		p = last
-	case recent != nil && s.compare(wanted, &recent.values[0]) >= 0 &&
-		s.compare(wanted, &recent.values[len(recent.values)-1]) <= 0:
-		p = recent
+	case s.index.recent != nil && s.spans(s.index.recent, wanted):
+		p = s.index.recent
 	default:
 		p = s.findPage()
-		s.recent = p
+		s.index.recent = p
 	}
 
 	// Binary search within the page.
@@ -478,46 +490,39 @@ func (s *Set[T]) seek(x T) (p *page[T], at int, found bool) {
 	return p, low, false
 }
 
-// setWanted copies x into s.wanted and returns a pointer to the copy, which is valid until forgetWanted.
+// spans reports whether x is between the first and the last value of p, inclusive.
+func (s *Set[T]) spans(p *page[T], x *T) bool {
+	return s.compare(x, &p.values[0]) >= 0 && s.compare(x, &p.values[len(p.values)-1]) <= 0
+}
+
+// setWanted copies x into owner.wanted and returns a pointer to the copy, which is valid until forgetWanted.
 func (s *Set[T]) setWanted(x T) *T {
-	if s.wanted == nil {
-		s.wanted = new([1]T)
-	}
-	s.wanted[0] = x
-	return &s.wanted[0]
+	wanted := &s.ownerToken().wanted[0]
+	*wanted = x
+	return wanted
 }
 
 // forgetWanted drops the references of the wanted value, so that the garbage collector can free them.
-func (s *Set[T]) forgetWanted() { *s.wanted = [1]T{} }
+func (s *Set[T]) forgetWanted() { s.owner.wanted = [1]T{} }
 
 // findPage returns the last page whose first value does not come after the wanted one, or the first page if there is
 // none.
 func (s *Set[T]) findPage() *page[T] {
-	if s.search == nil {
-		s.search = newSearch(s.wanted)
-	}
-	s.index.DescendLessOrEqual(&s.search.wanted, s.search.find)
-	found := s.search.found
-	s.search.found = nil
+	x := s.index
+	x.wanted.values = s.owner.wanted[:]
+	x.DescendLessOrEqual(&x.wanted, x.find)
+	found := x.found
+	x.found = nil
 	if found == nil {
 		return s.firstPage()
 	}
 	return found
 }
 
-func newSearch[T any](wanted *[1]T) *search[T] {
-	s := &search[T]{wanted: page[T]{values: wanted[:]}}
-	s.find = func(p *page[T]) bool {
-		s.found = p
-		return false
-	}
-	return s
-}
-
 // ownerToken returns the set's owner token, and creates it if needed.
-func (s *Set[T]) ownerToken() *owner {
+func (s *Set[T]) ownerToken() *owner[T] {
 	if s.owner == nil {
-		s.owner = &owner{}
+		s.owner = &owner[T]{}
 	}
 	return s.owner
 }
@@ -527,16 +532,16 @@ func (s *Set[T]) writable(p *page[T]) *page[T] {
 	if p.owner == s.ownerToken() {
 		return p
 	}
-	capacity := max(len(p.values), min(s.pageValues, cap(p.values))) // the same as p's, but not beyond a full page
+	capacity := max(len(p.values), min(s.pageValues(), cap(p.values))) // the same as p's, but not beyond a full page
 	copied := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, capacity), p.values...)}
 	if s.index != nil {
 		s.index.ReplaceOrInsert(copied) // replaces p, which has the same first value
+		if p == s.index.recent {
+			s.index.recent = copied
+		}
 	}
 	if p == s.last {
 		s.last = copied
-	}
-	if p == s.recent {
-		s.recent = copied
 	}
 	return copied
 }

@@ -27,10 +27,10 @@ type checked struct {
 }
 
 func newChecked(t require.TestingT) checked {
-	return checked{t, New(compareValues), btree.NewG(4, func(a, b value) bool { return a.key < b.key })}
+	return checked{t, new(New(compareValues)), btree.NewG(4, func(a, b value) bool { return a.key < b.key })}
 }
 
-func (c checked) clone() checked { return checked{c.t, c.set.Clone(), c.ref.Clone()} }
+func (c checked) clone() checked { return checked{c.t, new(c.set.Clone()), c.ref.Clone()} }
 
 func collect[V ~func(value) bool](ascend func(V)) []value {
 	all := []value{}
@@ -61,19 +61,19 @@ func (c checked) same() {
 	gotMax, gotOK := c.set.Max()
 	require.Equal(c.t, wantOK, gotOK)
 	require.Equal(c.t, wantMax, gotMax)
-	if wanted := c.set.wanted; wanted != nil {
-		require.Zero(c.t, wanted[0], "keeps memory alive")
+	if owner := c.set.owner; owner != nil {
+		require.Zero(c.t, owner.wanted[0], "keeps memory alive")
 	}
-	if s := c.set.search; s != nil {
-		require.Nil(c.t, s.found, "keeps memory alive")
+	if index := c.set.index; index != nil {
+		require.Nil(c.t, index.found, "keeps memory alive")
 	}
 	var last *page[value]
-	recent := c.set.recent == nil
+	recent := c.set.index == nil || c.set.index.recent == nil
 	c.set.ascendPages(c.set.firstPage(), func(p *page[value]) bool {
 		last = p
 		require.NotEmpty(c.t, p.values)
-		require.LessOrEqual(c.t, len(p.values), c.set.pageValues)
-		recent = recent || p == c.set.recent
+		require.LessOrEqual(c.t, len(p.values), c.set.pageValues())
+		recent = recent || p == c.set.index.recent
 		return true
 	})
 	require.Same(c.t, last, c.set.last)
@@ -194,14 +194,14 @@ func TestMemoryFollowsValues(t *testing.T) {
 		})
 		return n
 	}
-	require.LessOrEqual(t, room(), 10_000+s.pageValues, "pages that are filled in order are full")
+	require.LessOrEqual(t, room(), 10_000+s.pageValues(), "pages that are filled in order are full")
 	for _, key := range rand.New(rand.NewPCG(1, 1)).Perm(10_000) {
 		if key%10 != 0 {
 			s.Delete(value{key: key})
 		}
 	}
 	require.Equal(t, 1000, s.Len())
-	require.LessOrEqual(t, room(), 1000*shrinkBelow+s.pageValues)
+	require.LessOrEqual(t, room(), 1000*shrinkBelow+s.pageValues())
 }
 
 // TestNoAllocation checks that the usual operations of a queue allocate nothing but pages.
@@ -269,8 +269,8 @@ func TestShrinkKeepsTheValuesAndTheClones(t *testing.T) {
 	require.Equal(t, []value{{key: 0}, {key: 999}}, collect(clone.Ascend))
 }
 
-func TestAnEmptySetIsOneAllocation(t *testing.T) {
-	var s *Set[value]
-	require.EqualValues(t, 1, testing.AllocsPerRun(10, func() { s = New(compareValues) }))
-	require.EqualValues(t, 1, testing.AllocsPerRun(10, func() { s = s.Clone() }))
+func TestAnEmptySetAllocatesNothing(t *testing.T) {
+	var s Set[value]
+	require.Zero(t, testing.AllocsPerRun(10, func() { s = New(compareValues) }))
+	require.Zero(t, testing.AllocsPerRun(10, func() { s = s.Clone() }))
 }
