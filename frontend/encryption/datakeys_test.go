@@ -136,7 +136,7 @@ func TestFrontendsShareTheFirstDataKey(t *testing.T) {
 	}
 }
 
-func TestOnlyTheMessagesOfOneRequestShareADerivedKey(t *testing.T) {
+func TestConsecutiveRequestsShareADerivedKey(t *testing.T) {
 	host := nodetest.RealHost(t)
 	d := NewDataKeys(host, newStore(host), newKeyringFor(t, host), nil)
 	defer d.Close()
@@ -153,7 +153,7 @@ func TestOnlyTheMessagesOfOneRequestShareADerivedKey(t *testing.T) {
 		}
 		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}) }))
 	}
-	require.Len(t, halves, 2+len(sealed), "a first half for each request, and a second half for each message")
+	require.Len(t, halves, 1+len(sealed), "one first half, and a second half for each message")
 	decrypter, err := d.Decrypter(t.Context(), queueWith(""))
 	require.NoError(t, err)
 	for _, i := range []int{0, 3, 1, 2, 4, 5} {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -42,9 +43,6 @@ type Encrypter struct {
 	// first is the account's first key, whose HMACs stand for deduplication ids.
 	first   *dataKey
 	earlier bool
-	// shared is the first half of the nonces of all its messages, so that they need one AES key. The second halves are
-	// random, which is safe for billions of messages.
-	shared [halfNonceBytes]byte
 }
 
 // Encrypter returns what encrypts messages for a queue now. It is nil if messages are not encrypted. Errors:
@@ -59,7 +57,6 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 	}
 	now := d.host.Clock.Now()
 	s := &Encrypter{random: d.host.Random, queue: queue.ID, key: first, first: first}
-	_, _ = s.random.Read(s.shared[:]) // it never fails
 	s.earlier = queue.CreatedMs < a.first.CreatedMs && now.Before(time.UnixMilli(a.first.CreatedMs).Add(retryWindow))
 	if name := d.kmsOf(queue); name != "" {
 		if s.key, err = d.ownKey(ctx, queue, name); err != nil {
@@ -73,7 +70,7 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 func (s *Encrypter) DataKey() uint64 { return s.key.id }
 
 // Encrypt encrypts a message.
-func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, s.shared[:], m) }
+func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, m) }
 
 // DeduplicationID returns what stands for a deduplication id in the queue. earlier is what stood for it before the
 // messages of the account were encrypted. It is empty if no send from before that time can be repeated any more.
@@ -137,7 +134,7 @@ func reusePeriod(queue *catalog.Queue) time.Duration {
 	return time.Duration(queue.Attributes.KmsDataKeyReusePeriodSeconds) * time.Second
 }
 
-// dataKey is an unwrapped data key. It is immutable.
+// dataKey is an unwrapped data key. It is safe for concurrent use.
 type dataKey struct {
 	id     uint64
 	cipher *xaes
@@ -146,6 +143,30 @@ type dataKey struct {
 	aad []byte
 	// deduplication is the key for the HMACs of deduplication ids, and nonces that for the nonces of secrets.
 	deduplication, nonces []byte
+	prefix                noncePrefix
+}
+
+// prefixUsesMax is how many messages share the first half of their nonces, and so an AES key. The second halves are
+// random, so two of them are equal with a probability of 2^-73.
+const prefixUsesMax = 1 << 12
+
+// noncePrefix is the first half of the nonces of consecutive messages. It is safe for concurrent use.
+type noncePrefix struct {
+	mu       sync.Mutex // guards the fields below
+	half     [halfNonceBytes]byte
+	usesLeft int
+}
+
+// apply replaces the first half of a random nonce by the prefix. If the prefix is used up, that half becomes the next.
+func (p *noncePrefix) apply(nonce []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.usesLeft == 0 {
+		p.half = [halfNonceBytes]byte(nonce)
+		p.usesLeft = prefixUsesMax
+	}
+	p.usesLeft--
+	copy(nonce, p.half[:])
 }
 
 func newDataKey(record *catalog.DataKey, key [keyBytes]byte) *dataKey {
@@ -164,12 +185,12 @@ func hmacOf(key []byte, texts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// encrypt encrypts a message. Its nonce begins with prefix, and is otherwise random.
-func (k *dataKey) encrypt(random node.Random, prefix []byte, m *Message) []byte {
+// encrypt encrypts a message.
+func (k *dataKey) encrypt(random node.Random, m *Message) []byte {
 	room := len(m.BodyDigest) + 3*binary.MaxVarintLen32 + len(m.Attributes) + len(m.SystemAttributes) +
 		len(m.DeduplicationID) + len(m.Body)
 	b := append(begin(random, room), m.BodyDigest[:]...)
-	copy(b[1:], prefix)
+	k.prefix.apply(b[1:])
 	b = append(binary.AppendUvarint(b, uint64(len(m.Attributes))), m.Attributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.SystemAttributes))), m.SystemAttributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.DeduplicationID))), m.DeduplicationID...)
@@ -238,9 +259,12 @@ var errDamaged = errors.New("the ciphertext is damaged, or was encrypted with an
 type xaes struct {
 	block cipher.Block
 	mask  [aes.BlockSize]byte // K1 of the specification
-	// latest serves the other messages of a batch. To derive a key takes longer than to encrypt 1 KiB.
-	latest atomic.Pointer[derivedKey]
+	// recent caches the derived keys, because to derive one takes longer than to encrypt 1 KiB. The messages of a queue
+	// have about one key for each frontend at a time. The first byte of a nonce selects the element.
+	recent [recentKeys]atomic.Pointer[derivedKey]
 }
+
+const recentKeys = 16
 
 // derivedKey is the key for all nonces with the same first half. It is immutable.
 type derivedKey struct {
@@ -266,10 +290,12 @@ func newXAES(key [keyBytes]byte) *xaes {
 
 // gcm returns AES-256-GCM with the key for a nonce. The rest of the nonce is for its Seal and Open.
 func (x *xaes) gcm(nonce []byte) (gcm cipher.AEAD, rest []byte) {
-	half, d := [halfNonceBytes]byte(nonce), x.latest.Load()
+	half := [halfNonceBytes]byte(nonce)
+	cached := &x.recent[half[0]%recentKeys]
+	d := cached.Load()
 	if d == nil || d.half != half {
 		d = x.derive(half)
-		x.latest.Store(d)
+		cached.Store(d)
 	}
 	return d.gcm, nonce[halfNonceBytes:nonceBytes]
 }

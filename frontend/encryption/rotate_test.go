@@ -36,7 +36,7 @@ func TestAKeyIsReplaced(t *testing.T) {
 		loaded, err := Load(host.Disk, "keyring")
 		require.NoError(t, err)
 		for _, x := range k.ciphers {
-			x.latest.Store(nil) // it is only a cache
+			clear(x.recent[:]) // it is only a cache
 		}
 		require.Equal(t, k, loaded)
 		record.Wrapped = k.encrypt(host.Random, []byte("key"), dataKeyAAD(record))
