@@ -81,7 +81,7 @@ func Handle[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 			return
 		}
 		// EncodeFor leaves out the fields that a caller of an older level does not know.
-		call.ReplyWhenRoom(func() []byte { return msgpack.EncodeFor(call.CallerLevel(), PA(found)) })
+		call.ReplyWhenRoom(func(*msgpack.Writer) []byte { return msgpack.EncodeFor(call.CallerLevel(), PA(found)) })
 	})
 }
 

@@ -38,8 +38,14 @@ const (
 // Encode returns the encoded result. The caller owns the bytes. It panics if the body of a message is still on disk;
 // see Evictable.
 func (res *Result) Encode() []byte {
-	values := res.encodedValues()
 	w := msgpack.NewWriter()
+	res.EncodeIn(w)
+	return w.Finish()
+}
+
+// EncodeIn is like Encode, but uses the memory of an empty writer, and returns its body.
+func (res *Result) EncodeIn(w *msgpack.Writer) []byte {
+	values := res.encodedValues()
 	w.Uint64(resultVersion)
 	w.ArrayLen(values)
 	w.Uint64(uint64(res.Code))
@@ -78,7 +84,7 @@ func (res *Result) Encode() []byte {
 		w.Nil()                             // held ms
 		w.Int64(res.Messages[0].ReceivedMs) // the same for all messages
 	}
-	return w.Finish()
+	return w.Body()
 }
 
 // encodedValues returns the length of the result's array.

@@ -6,6 +6,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
+	"chasqui/node/msgpack"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
@@ -56,9 +57,9 @@ func (s *Server) replyWithBodies(call *rpc.Call, target *slot.Slot, result *queu
 		// ReplyWhenRoom encodes the reply now if the send buffer has space, and otherwise later. Keep the permit until the
 		// reply is encoded, but wait for at most replyWaitMax.
 		encoded := make(chan struct{}, 1)
-		call.ReplyWhenRoom(func() []byte {
+		call.ReplyWhenRoom(func(scratch *msgpack.Writer) []byte {
 			encoded <- struct{}{}
-			return complete.Encode()
+			return complete.EncodeIn(scratch)
 		})
 		if len(encoded) > 0 { // the usual case, which needs no timer
 			return

@@ -190,7 +190,7 @@ func replyToReceive(call *rpc.Call, target *slot.Slot, request *backend.Execute,
 	if len(result.Messages) > 0 {
 		// Hundreds of receives may complete at the same moment, each with megabytes. The messages are in memory anyway, so
 		// the reply is encoded only when the connection's send buffer has space.
-		call.ReplyWhenRoom(result.Encode)
+		call.ReplyWhenRoom(result.EncodeIn)
 	} else if c, err := request.Decode(); err == nil { // always true: the command was decoded before
 		target.AfterMoves(c.Partition, func() { call.Reply(result.Encode()) })
 	}

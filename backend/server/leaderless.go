@@ -356,7 +356,7 @@ func (s *Server) runLeaderless(call *rpc.Call, member *leaderless.Member, reques
 	case result.Code.Rejected() || request.Kind == queue.KindReceive:
 		s.rateLimits.refund(request, s.host.Clock.Now())
 	}
-	call.ReplyWhenRoom(result.Encode)
+	call.ReplyWhenRoom(result.EncodeIn)
 }
 
 // waitLeaderless serves MethodWait for a leaderless queue.

@@ -64,7 +64,7 @@ func (g *Groups) handleQuery(call *rpc.Call) {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()})
 		return
 	}
-	call.ReplyWhenRoom(func() []byte { return response }) // large responses wait for space in the write buffer
+	call.ReplyBodyWhenRoom(response) // large responses wait for space in the write buffer
 }
 
 // prepareInstall calls Config.PrepareRestore, so that the state machine can fetch the files that a leader's snapshot

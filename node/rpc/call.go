@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"chasqui/node/msgpack"
 )
 
 // This file is the handler's view of a call: the request, its context, and the ways to respond. A response is appended
@@ -120,7 +122,9 @@ func (c *Call) Reply(body []byte) { c.respond(c.successResponse(body)) }
 // If the buffer has space, encode is called at once. Otherwise the response is deferred, and encode is called later on
 // another goroutine. encode is never called if the caller's deadline has passed by then. A deferred response holds no
 // memory except what encode refers to. Config.MaxUnanswered bounds the number of deferred responses.
-func (c *Call) ReplyWhenRoom(encode func() []byte) {
+//
+// encode gets an empty writer from the pool. It may return the writer's body, which saves an allocation.
+func (c *Call) ReplyWhenRoom(encode func(scratch *msgpack.Writer) []byte) {
 	// The call still counts against Config.MaxUnanswered until its response is in the write buffer, or has been dropped.
 	congested := false
 	c.markAnswered(func() { congested = c.conn.congestedLocked() })
@@ -133,14 +137,20 @@ func (c *Call) ReplyWhenRoom(encode func() []byte) {
 	}
 }
 
+// ReplyBodyWhenRoom is ReplyWhenRoom for a body that is encoded already. The caller must not change it afterwards.
+func (c *Call) ReplyBodyWhenRoom(body []byte) {
+	c.ReplyWhenRoom(func(*msgpack.Writer) []byte { return body })
+}
+
 // encodeAndAppend encodes the response, and tries to append it to the write buffer. If the buffer is full, it returns
 // the function for the next attempt. It returns nil if the response was appended or dropped.
-func (c *Call) encodeAndAppend(encode func() []byte) (retry deferredFrame) {
+func (c *Call) encodeAndAppend(encode func(*msgpack.Writer) []byte) (retry deferredFrame) {
 	if c.Expired() {
 		c.conn.unanswered.Add(-1)
 		return nil
 	}
-	r := c.successResponse(encode())
+	scratch := msgpack.NewWriter()
+	r := c.successResponse(encode(scratch))
 	part := Part{Data: r.body}
 	h := makeHeader(r.kind, c.id, r.code, noDeadline, part)
 	var tryAppend deferredFrame
@@ -152,6 +162,7 @@ func (c *Call) encodeAndAppend(encode func() []byte) (retry deferredFrame) {
 			return tryAppend
 		}
 		c.conn.unanswered.Add(-1) // the frame was appended, or the connection is closed
+		scratch.Discard()
 		return nil
 	}
 	return tryAppend()

@@ -342,7 +342,7 @@ func TestManyLargeAnswersAtOnce(t *testing.T) {
 	}
 	var answering sync.WaitGroup
 	for _, call := range held { // from many goroutines, so that some find less room than they saw
-		answering.Go(func() { call.ReplyWhenRoom(func() []byte { return make([]byte, size) }) })
+		answering.Go(func() { call.ReplyBodyWhenRoom(make([]byte, size)) })
 	}
 	for range calls {
 		require.Equal(t, outcome{size: size}, <-outcomes)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 )
 
@@ -307,7 +308,7 @@ func TestAnAnswerIsEncodedWhenThereIsRoom(t *testing.T) {
 			calls = append(calls, <-p.held)
 		}
 		for id, call := range calls {
-			call.ReplyWhenRoom(func() []byte {
+			call.ReplyWhenRoom(func(*msgpack.Writer) []byte {
 				made[id] = true
 				return make([]byte, size)
 			})
