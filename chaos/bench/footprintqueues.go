@@ -18,8 +18,6 @@ const (
 	queueClients = 128
 	// A host may use baseMiB, and queueKiB for each queue.
 	baseMiB, queueKiB = 128, 10
-	// burstMiB is what the requests of queueClients, and the garbage beside them, may add for a moment.
-	burstMiB = 64
 	// quietTime lets the frontend's statistics of the clients become quiet. collectionTime is the longest time between two
 	// garbage collections of Go, so an idle period of that length includes one.
 	quietTime      = 2 * time.Minute
@@ -84,7 +82,7 @@ func (r *footprintRun) fillQueues(queues, batchSize, batches int) ([]string, err
 		}
 		return err
 	})
-	r.note("peak memory", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(queues)+burstMiB)
+	r.note("peak memory", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(queues))
 	return urls, err
 }
 
@@ -104,7 +102,7 @@ func (r *footprintRun) visitQueues(urls []string) error {
 		return fmt.Errorf("%s delivers no message, although it has some: %s", urls[i], response)
 	})
 	r.note("receives that failed or were empty", float64(result.Errors), "", 0)
-	r.note("peak memory with a receive from each", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(len(urls))+burstMiB)
+	r.note("peak memory with a receive from each", r.sum("status", "VmHWM:")/1024, "MiB", memoryBeside(len(urls)))
 	err = errors.Join(err, pause(r.ctx, recoveryTime))
 	r.note("memory 8 s later", r.sum("status", "VmRSS:")/1024, "MiB", memoryBeside(len(urls)))
 	return err
