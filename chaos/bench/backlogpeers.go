@@ -45,7 +45,7 @@ func runPeerBacklog(ctx context.Context, o Backlogs, s *shape, bytes int, peer S
 		for first := range s.clientCount() {
 			clients.Go(func() {
 				for part := first; part < parts && ctx.Err() == nil; part += s.clientCount() {
-					c, err := service.Connect(fmt.Sprint("q", part%queues), part, s.batch(), s.bodyBytes)
+					c, err := service.Connect(fmt.Sprint("q", part%queues), part, s.batch(), randomBodies(s.bodyBytes))
 					if err == nil {
 						err = repeat(ctx, c, each, o.Patience, request)
 						c.Close()

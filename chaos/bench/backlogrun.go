@@ -112,7 +112,8 @@ func (r *backlogRun) createAccounts() error {
 }
 
 func (r *backlogRun) smallClient(account, bytes int) load.Client {
-	return r.accounts[account].Client(r.urlOf([]string{ownAccount, otherAccount}[account], "small"), account, 1, bytes)
+	url := r.urlOf([]string{ownAccount, otherAccount}[account], "small")
+	return r.accounts[account].Client(url, account, 1, randomBodies(bytes))
 }
 
 func (r *backlogRun) urlOf(account, name string) string {

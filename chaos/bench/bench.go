@@ -20,6 +20,8 @@ import (
 // System is a message queue that can be measured.
 type System struct {
 	Name string
+	// IsPeer is true for the other products with which the speed goal is measured.
+	IsPeer bool
 	// Start starts it, with its data in an empty folder.
 	Start func(dir string) (Service, error)
 }
@@ -28,7 +30,7 @@ type System struct {
 type Service interface {
 	CreateQueue(name string) error
 	// Connect returns a client with a number. Its requests and answers have up to batch messages.
-	Connect(queue string, number, batch, bodyBytes int) (load.Client, error)
+	Connect(queue string, number, batch int, bodies load.Bodies) (load.Client, error)
 	// PIDs are the processes of the servers.
 	PIDs() []int
 	// Internal are addresses with all the ports at which the servers reach each other.
@@ -53,6 +55,8 @@ type work struct {
 	clients, batch, messages int
 	// bodyBytes is 0 for the usual size.
 	bodyBytes int
+	// random makes the bodies incompressible.
+	random bool
 	// attempts is how often a client tries each request, as SDKs do, before it has failed. 0 is once.
 	attempts int
 	// late are messages that are sent while all others wait, and measured by themselves.
@@ -85,17 +89,30 @@ var works = []work{
 	{name: "one by one, 4,500 clients without a pause", clients: 4500, batch: 1, messages: 60_000},
 	{name: "a backlog, 16 clients", clients: 16, batch: 10, messages: 200_000},
 	{name: "a flood, 64 clients", clients: 64, batch: 10, messages: 600_000, late: 100_000},
+	{name: "incompressible, small, in batches", clients: 16, batch: 10, messages: 50_000, random: true},
+	{name: "incompressible, large", clients: 16, batch: 1, messages: 4000, bodyBytes: 64 << 10, random: true},
+	// No system keeps so much in memory.
+	{name: "2 GiB, small, in batches", clients: 16, batch: 10, messages: 2 << 20},
+	{name: "2 GiB, large", clients: 16, batch: 1, messages: 2 << 14, bodyBytes: 64 << 10},
 	{name: "idle, for a second"},
 }
+
+// randomBodies returns bodies that take their full size in memory and on disk, because they do not compress.
+func randomBodies(bytes int) load.Bodies { return load.Bodies{Bytes: bytes, Random: true} }
 
 const (
 	bodyBytes = 1024
 	// sdkAttempts is how often AWS's SDKs try a request.
 	sdkAttempts = 3
 	// directionMax bounds the time in which the messages of a turn are sent, and the time in which they are received.
-	directionMax = 3 * time.Minute
+	directionMax = 15 * time.Minute
 	// settling is how long systems may have something to do after their start, and after other work.
 	settling = 3 * time.Second
+	// A system has finished its background work once it uses less than quietShare of a core for quietPeriod. The next
+	// turn waits for that, but no longer than quietWaitMax.
+	quietShare   = 0.1
+	quietPeriod  = time.Second
+	quietWaitMax = time.Minute
 	// idling is how long an idle system is watched.
 	idling = 3 * time.Second
 	// gcPercent is high, because what the load spends the systems lack.
@@ -263,9 +280,24 @@ func (r *runner) measure(ctx context.Context, w work, rounds int) ([]phase, erro
 			for i, result := range results {
 				phases[i].of[turn] = append(phases[i].of[turn], result)
 			}
+			if err := r.awaitQuiet(ctx, turn); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return phases, nil
+}
+
+// awaitQuiet waits until a system has finished the work that it has put off, which would slow the next one.
+func (r *runner) awaitQuiet(ctx context.Context, system int) error {
+	for range quietWaitMax / quietPeriod {
+		share, err := processorShare(r.services[system].PIDs(), func() error { return pause(ctx, quietPeriod) })
+		if err != nil || share < quietShare {
+			return err
+		}
+	}
+	fmt.Fprintf(r.progress, "  %s is still busy after %v\n", r.systems[system].Name, quietWaitMax)
+	return nil
 }
 
 // direction is a part of a work.
@@ -311,8 +343,9 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 		}
 		first, step = leader, machines
 	}
+	bodies := load.Bodies{Bytes: cmp.Or(w.bodyBytes, bodyBytes), Random: w.random}
 	for i := range clients {
-		client, err := service.Connect(queue, first+i*step, w.batch, cmp.Or(w.bodyBytes, bodyBytes))
+		client, err := service.Connect(queue, first+i*step, w.batch, bodies)
 		if err != nil {
 			return nil, err
 		}
@@ -328,15 +361,15 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 	var all []figures
 	sent := 0
 	for _, direction := range w.directions() {
-		before, err := processorTime(service.PIDs())
+		before, err := readCPUTimes(service)
 		if err != nil {
 			return nil, err
 		}
-		var after time.Duration
+		var after cpuTimes
 		var failed error
 		result := load.Run(ctx, direction.name, load.Options{
 			Messages: cmp.Or(direction.messages, sent), Duration: directionMax, Attempts: w.attempts,
-			Ended: func() { after, failed = processorTime(service.PIDs()) },
+			Ended: func() { after, failed = readCPUTimes(service) },
 		}, clients, direction.request)
 		if err := errors.Join(ctx.Err(), failed); err != nil {
 			return nil, err
@@ -346,7 +379,7 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 			return nil, fmt.Errorf("%s: no message was acknowledged: %w", direction.name, result.Err)
 		}
 		sent += result.Messages // when they are received, no direction follows
-		of, err := figuresOf(result, after-before, service)
+		of, err := figuresOf(result, before, after, service)
 		if err != nil {
 			return nil, err
 		}
@@ -360,11 +393,22 @@ func timesOf(r load.Result) figures {
 	return figures{median: r.P50.Seconds(), tail: r.P99.Seconds(), farTail: r.P999.Seconds(), slowest: r.Slowest.Seconds()}
 }
 
-// figuresOf returns all figures of a result, for which the servers have used some processor time.
-func figuresOf(r load.Result, used time.Duration, service Service) (figures, error) {
+// cpuTimes is the CPU time that the servers and the load generator have used so far. They share the cores.
+type cpuTimes struct{ servers, generator time.Duration }
+
+func readCPUTimes(service Service) (cpuTimes, error) {
+	servers, errServers := processorTime(service.PIDs())
+	own, errOwn := processorTime([]int{os.Getpid()})
+	return cpuTimes{servers: servers, generator: own}, errors.Join(errServers, errOwn)
+}
+
+// figuresOf returns all figures of a result. before and after were read at its start and at its end.
+func figuresOf(r load.Result, before, after cpuTimes, service Service) (figures, error) {
 	resident, err := residentBytes(service.PIDs())
 	f := timesOf(r)
-	f[rate], f[processor] = r.PerSecond(), used.Seconds()/float64(r.Messages)
+	f[rate] = r.PerSecond()
+	f[processor] = (after.servers - before.servers).Seconds() / float64(r.Messages)
+	f[generator] = (after.generator - before.generator).Seconds() / float64(r.Messages)
 	f[failures], f[memory] = float64(r.Errors)/float64(r.Errors+r.Requests), float64(resident)
 	return f, err
 }

@@ -27,7 +27,7 @@ func (p *pretended) PIDs() []int              { return nil }
 func (p *pretended) Internal() []string       { return nil }
 func (p *pretended) Stop()                    {}
 
-func (p *pretended) Connect(string, int, int, int) (load.Client, error) { return p, nil }
+func (p *pretended) Connect(string, int, int, load.Bodies) (load.Client, error) { return p, nil }
 
 func (p *pretended) Send(time.Time) (int, error) {
 	time.Sleep(p.request)
@@ -100,6 +100,25 @@ func TestARunNeedsWork(t *testing.T) {
 
 func TestTwoRoundsDoNotReportTheBetterOne(t *testing.T) {
 	require.Equal(t, "2.50 (2.00 to 3.00)", ratio([]float64{30, 20}, []float64{10, 10}))
+}
+
+func TestTheLeadIsOverTheBetterPeerOfEachRound(t *testing.T) {
+	rates := func(first, second float64) []figures { return []figures{{rate: first}, {rate: second}} }
+	systems := []System{{}, {IsPeer: true}, {IsPeer: true}, {Name: "an emulator"}}
+	phases := []phase{
+		{"send", [][]figures{rates(80, 80), rates(10, 5), rates(5, 10), rates(900, 900)}},
+		{"drain", [][]figures{rates(10, 30), rates(40, 40), rates(1, 1), rates(900, 900)}},
+		{"idle", [][]figures{rates(0, 0), rates(0, 0), rates(0, 0), rates(0, 0)}},
+	}
+	var out strings.Builder
+	require.NoError(t, writeLead(&out, systems, phases))
+	require.Equal(t, `| messages per second | ratio to the better peer |
+|---|--:|
+| send                |      8.00 (8.00 to 8.00) |
+| drain               |      0.50 (0.25 to 0.75) |
+| geometric mean      |                     2.00 |
+
+`, out.String())
 }
 
 func TestOneSystemHasOneTable(t *testing.T) {

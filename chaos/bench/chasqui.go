@@ -102,6 +102,6 @@ func (s *SQS) CreateQueue(name string) (err error) {
 }
 
 // Connect implements Service.
-func (s *SQS) Connect(queue string, number, batch, bodyBytes int) (load.Client, error) {
-	return s.API.Client(s.urls[queue], number, batch, bodyBytes), nil
+func (s *SQS) Connect(queue string, number, batch int, bodies load.Bodies) (load.Client, error) {
+	return s.API.Client(s.urls[queue], number, batch, bodies), nil
 }

@@ -95,7 +95,7 @@ func (l fixedLoad) onNewQueue(r *runner, round int, do func(clients [][]load.Cli
 		}
 		// Each client has a connection to each machine, so it does not matter which machine leads the queue.
 		for number := range l.clients * machines {
-			client, err := service.Connect(queue, number, l.batch, cmp.Or(l.bodyBytes, bodyBytes))
+			client, err := service.Connect(queue, number, l.batch, load.Bodies{Bytes: cmp.Or(l.bodyBytes, bodyBytes)})
 			if err != nil {
 				return err
 			}

@@ -19,7 +19,7 @@ const flowRequestsAhead = 4
 func (w work) doFlow(ctx context.Context, service Service, clients []load.Client,
 	progress io.Writer) ([]figures, error) {
 	producers, consumers := clients[:len(clients)/2], clients[len(clients)/2:]
-	before, err := processorTime(service.PIDs())
+	before, err := readCPUTimes(service)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func (w work) doFlow(ctx context.Context, service Service, clients []load.Client
 	close(unsent)
 	options := load.Options{Messages: cap(unsent) * w.batch, Duration: directionMax}
 	var sent, received load.Result
-	var after time.Duration
+	var after cpuTimes
 	var running sync.WaitGroup
 	running.Go(func() {
 		sent = load.Run(ctx, "send", options, producers, func(c load.Client) (int, error) {
@@ -42,7 +42,7 @@ func (w work) doFlow(ctx context.Context, service Service, clients []load.Client
 		})
 	})
 	consuming := options
-	consuming.Ended = func() { after, err = processorTime(service.PIDs()) }
+	consuming.Ended = func() { after, err = readCPUTimes(service) }
 	received = load.Run(ctx, "receive and delete", consuming, consumers, func(c load.Client) (int, error) {
 		n, err := load.ReceiveDelete(c)
 		for range n {
@@ -58,7 +58,7 @@ func (w work) doFlow(ctx context.Context, service Service, clients []load.Client
 	if err := errors.Join(err, ctx.Err(), sent.Err); err != nil {
 		return nil, err
 	}
-	of, err := figuresOf(received, after-before, service)
+	of, err := figuresOf(received, before, after, service)
 	return []figures{of}, err
 }
 

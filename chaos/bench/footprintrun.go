@@ -132,7 +132,7 @@ func (r *footprintRun) run(queue string, m messages, request func(load.Client) (
 	}
 	clients := make([]load.Client, m.clients)
 	for i := range clients {
-		clients[i] = r.sqs.API.Client(r.sqs.urls[queue], i, m.batch, m.bytes)
+		clients[i] = r.sqs.API.Client(r.sqs.urls[queue], i, m.batch, randomBodies(m.bytes))
 		defer clients[i].Close()
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -173,7 +173,7 @@ func (r *footprintRun) restart(queues []string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, restartMax)
 	defer cancel()
 	for _, queue := range queues {
-		client := r.sqs.API.Client(r.sqs.urls[queue], 0, 1, 1<<10)
+		client := r.sqs.API.Client(r.sqs.urls[queue], 0, 1, randomBodies(1<<10))
 		defer client.Close()
 		for {
 			received, err := load.ReceiveDelete(client)

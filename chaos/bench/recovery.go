@@ -280,7 +280,7 @@ func (r *recoveryRun) underLoad(work func() error) (p99 time.Duration, err error
 func (r *recoveryRun) withClients(queue string, bodyBytes int, use func([]load.Client) error) error {
 	var clients []load.Client
 	for i := range recoveryClients {
-		client, err := r.Connect(queue, i*machines+i%(machines-1), recoveryBatch, bodyBytes)
+		client, err := r.Connect(queue, i*machines+i%(machines-1), recoveryBatch, randomBodies(bodyBytes))
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ const (
 func findLeader(ctx context.Context, service Service, queue string) (leader int, err error) {
 	var best time.Duration
 	for machine := range machines {
-		client, err := service.Connect(queue, machine, 1, bodyBytes)
+		client, err := service.Connect(queue, machine, 1, load.Bodies{Bytes: bodyBytes})
 		if err != nil {
 			return 0, err
 		}
@@ -44,7 +44,7 @@ func findLeader(ctx context.Context, service Service, queue string) (leader int,
 // doSteady sends at a steady rate while consumers keep up, and returns the figures of sends, arrivals and the probe.
 func (w work) doSteady(ctx context.Context, service Service, queue string, clients []load.Client,
 	progress io.Writer) ([]figures, error) {
-	before, err := processorTime(service.PIDs())
+	before, err := readCPUTimes(service)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (w work) doSteady(ctx context.Context, service Service, queue string, clien
 	synced, probeErr := withProbes(ctx, w.duration, clients[steadyReceivers:], progress, func(senders []load.Client) {
 		sent, received = load.Steady(ctx, w.every, w.duration, senders, clients[:steadyReceivers])
 	})
-	after, err := processorTime(service.PIDs())
+	after, err := readCPUTimes(service)
 	if err := errors.Join(ctx.Err(), probeErr, err); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (w work) doSteady(ctx context.Context, service Service, queue string, clien
 	if sent.Messages == 0 {
 		return nil, fmt.Errorf("no message was acknowledged: %w", sent.Err)
 	}
-	of, err := figuresOf(sent, after-before, service)
+	of, err := figuresOf(sent, before, after, service)
 	arrival := timesOf(received)
 	arrival[failures] = float64(max(0, sent.Messages-received.Messages)) / float64(sent.Messages)
 	return []figures{of, arrival, timesOf(synced)}, err

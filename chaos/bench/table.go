@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ const (
 	farTail
 	slowest
 	processor
+	generator
 	failures // the part of the requests
 	memory   // of the servers at the end, in bytes
 	instructions
@@ -33,7 +35,7 @@ const (
 
 var columns = [...]string{
 	rate: "messages per second", median: "median time", tail: "99th percentile", farTail: "99.9th percentile",
-	slowest: "slowest", processor: "CPU time per message",
+	slowest: "slowest", processor: "CPU time per message", generator: "CPU time of the load generator per message",
 	failures: "failed requests", memory: "memory of the servers",
 	instructions: "instructions per message", allocations: "allocations per message",
 	allocated: "allocated bytes per message", systemCalls: "system calls per message", syncs: "syncs per message",
@@ -83,7 +85,34 @@ func write(out io.Writer, systems []System, phases []phase) error {
 			return err
 		}
 	}
-	return nil
+	return writeLead(out, systems, phases)
+}
+
+// writeLead writes the first system's rates divided by those of the better peer in the same round, and the geometric
+// mean of these rows. It writes nothing if there is no peer.
+func writeLead(out io.Writer, systems []System, phases []phase) error {
+	table := [][]string{{"messages per second", "ratio to the better peer"}}
+	var logSum float64
+	for _, p := range phases {
+		own := values(p.of[0], rate)
+		best := make([]float64, len(own))
+		for i, system := range systems {
+			for round := range best {
+				if system.IsPeer {
+					best[round] = max(best[round], p.of[i][round][rate])
+				}
+			}
+		}
+		if middle(own) > 0 && middle(best) > 0 {
+			table = append(table, []string{p.name, ratio(own, best)})
+			logSum += math.Log(middle(quotients(own, best)))
+		}
+	}
+	rows := len(table) - 1
+	if rows == 0 {
+		return nil
+	}
+	return writeTable(out, append(table, []string{"geometric mean", fmt.Sprintf("%.2f", math.Exp(logSum/float64(rows)))}))
 }
 
 // values returns one figure of all rounds.
@@ -101,15 +130,21 @@ func middle(of []float64) float64 {
 	return (sorted[(len(of)-1)/2] + sorted[len(of)/2]) / 2
 }
 
-// ratio divides round by round.
-func ratio(of, by []float64) string {
-	if middle(by) == 0 {
-		return ""
-	}
+// quotients divides round by round.
+func quotients(of, by []float64) []float64 {
 	var all []float64
 	for round := range of {
 		all = append(all, of[round]/by[round])
 	}
+	return all
+}
+
+// ratio renders the median of the quotients, and their range.
+func ratio(of, by []float64) string {
+	if middle(by) == 0 {
+		return ""
+	}
+	all := quotients(of, by)
 	if len(all) == 1 {
 		return fmt.Sprintf("%.2f", all[0])
 	}
@@ -132,7 +167,7 @@ func show(column int, value float64) string {
 		short, _ := strconv.ParseFloat(strconv.FormatFloat(value, 'g', 3, 64), 64) // which undoes the exponent
 		return strconv.FormatFloat(short, 'f', -1, 64)
 	}
-	switch isTime := median <= column && column <= processor; {
+	switch isTime := median <= column && column <= generator; {
 	case value == 0:
 		return ""
 	case column == failures:

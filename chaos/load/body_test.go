@@ -9,25 +9,57 @@ import (
 )
 
 func TestABodyIsJSONOfItsSize(t *testing.T) {
-	for size := 1; size < 300; size++ {
-		body := Body(size)
-		require.Len(t, body, size)
-		require.True(t, json.Valid(body), "%s", body)
+	for size := 1; size < 300; size += 1 + size/50 {
+		for _, random := range []bool{false, true} {
+			body := Bodies{Bytes: size, Random: random}.Source(0).Append(nil, epoch)
+			require.Len(t, body, size)
+			require.True(t, json.Valid(body), "%s", body)
+		}
 	}
 }
 
-func TestSQSGetsTheBodyThatPeersGet(t *testing.T) {
-	c := SQS{Endpoints: []string{""}}.Client("url", 0, 2, 4096).(*client)
-	due, want := epoch.Add(time.Hour), Body(4096)
+func TestBodiesVary(t *testing.T) {
+	for _, random := range []bool{false, true} {
+		source := Bodies{Bytes: 1024, Random: random}.Source(7)
+		seen := map[string]bool{}
+		for range variantsMax {
+			seen[string(source.Append(nil, epoch))] = true
+		}
+		require.Len(t, seen, variantsMax)
+	}
+}
+
+func TestSQSGetsTheBodiesThatPeersGet(t *testing.T) {
+	bodies := Bodies{Bytes: 4096}
+	due := epoch.Add(time.Hour)
+	for batch := 1; batch <= 2; batch++ {
+		c := SQS{Endpoints: []string{""}}.Client("url", 3, batch, bodies).(*client)
+		ofPeer := bodies.Source(3)
+		for range 2 {
+			type entry struct{ MessageBody string }
+			var request struct {
+				entry
+				Entries []entry
+			}
+			_, encoded := c.nextSend(due)
+			require.NoError(t, json.Unmarshal(encoded, &request))
+			if batch == 1 {
+				request.Entries = []entry{request.entry}
+			}
+			require.Len(t, request.Entries, batch)
+			for _, sent := range request.Entries {
+				require.Equal(t, string(ofPeer.Append(nil, due)), sent.MessageBody)
+			}
+		}
+	}
+}
+
+func TestABodySaysWhenItWasDue(t *testing.T) {
+	source := Bodies{Bytes: 100}.Source(0)
+	due := epoch.Add(time.Hour)
 	var arrivals []time.Time
-	for _, body := range append(c.bodies, want) {
-		Stamp(body, due)
+	for _, body := range [][]byte{source.Append(nil, due), source.appendEscaped(nil, due)} {
 		ReadStamp(body[:StampBytes], func(at time.Time) { arrivals = append(arrivals, at) })
 	}
-	require.Equal(t, []time.Time{due, due, due}, arrivals)
-	var request struct {
-		Entries []struct{ MessageBody string }
-	}
-	require.NoError(t, json.Unmarshal(c.send, &request))
-	require.Equal(t, []struct{ MessageBody string }{{string(want)}, {string(want)}}, request.Entries)
+	require.Equal(t, []time.Time{due, due}, arrivals)
 }

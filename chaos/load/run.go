@@ -9,7 +9,7 @@ import (
 
 // Client is one of the clients of a phase. It sends the next request when the last one is answered.
 type Client interface {
-	// Send sends the messages of one request, and returns how many were acknowledged. It passes due to Stamp.
+	// Send sends the messages of one request, and returns how many were acknowledged. It passes due to a Source.
 	Send(due time.Time) (messages int, err error)
 	// ReceiveDelete receives the messages of one answer and deletes them. It returns 0 if there was none for a second.
 	// It passes each body and arrived to ReadStamp, before it deletes.

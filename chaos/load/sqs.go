@@ -48,49 +48,53 @@ func (s SQS) CreateQueue(name string, attributes map[string]string) (url string,
 }
 
 // Client returns a client of a queue with a number, whose requests and answers have up to batch messages (1 to 10).
-func (s SQS) Client(url string, number, batch, bodyBytes int) Client {
-	c := &client{connection: s.connect(number), url: strconv.Quote(url), batch: batch}
+func (s SQS) Client(url string, number, batch int, bodies Bodies) Client {
+	c := &client{connection: s.connect(number), url: strconv.Quote(url), batch: batch, bodies: bodies.Source(number)}
 	c.receive = fmt.Appendf(nil, `{"QueueUrl":%s,"MaxNumberOfMessages":%d,"WaitTimeSeconds":1}`, c.url, batch)
-	body := escape(Body(bodyBytes))
-	c.sendAction, c.send = "SendMessage", fmt.Appendf(nil, `{"QueueUrl":%s,"MessageBody":"%s"}`, c.url, body)
-	if batch > 1 {
-		entry := `"MessageBody":"` + string(body) + `"`
-		c.sendAction, c.send = "SendMessageBatch", entries(c.url, batch, func(int) string { return entry })
-	}
-	for rest, found := c.send, true; found; {
-		if _, rest, found = bytes.Cut(rest, []byte(`"MessageBody":"`)); found {
-			c.bodies = append(c.bodies, rest[:len(body)])
-		}
-	}
 	return c
 }
 
-// Send lets clients send one message after the other.
+// Send lets clients send one message after the other, with random bodies.
 func (s SQS) Send(ctx context.Context, name, url string, clients, bodyBytes int, o Options) Result {
 	all := make([]Client, clients)
 	for i := range all {
-		all[i] = s.Client(url, i, 1, bodyBytes)
+		all[i] = s.Client(url, i, 1, Bodies{Bytes: bodyBytes, Random: true})
 		defer all[i].Close()
 	}
 	return Run(ctx, name, o, all, Send)
 }
 
-// client is a Client with prepared requests.
+// client is a Client whose requests take little CPU time to build.
 type client struct {
 	*connection
-	url           string // quoted
-	batch         int
-	sendAction    string
+	url    string // quoted
+	batch  int
+	bodies *Source
+	// send is the latest request to send, whose memory the next one reuses.
 	send, receive []byte
-	bodies        [][]byte // in send
+}
+
+// nextSend returns the next request to send.
+func (c *client) nextSend(due time.Time) (action string, request []byte) {
+	request = append(append(c.send[:0], `{"QueueUrl":`...), c.url...)
+	if c.batch == 1 {
+		request = c.bodies.appendEscaped(append(request, `,"MessageBody":"`...), due)
+		c.send = append(request, `"}`...)
+		return "SendMessage", c.send
+	}
+	request = append(request, `,"Entries":[`...)
+	for i := range c.batch {
+		request = strconv.AppendInt(append(request, `{"Id":"`...), int64(i), 10)
+		request = c.bodies.appendEscaped(append(request, `","MessageBody":"`...), due)
+		request = append(request, `"},`...)
+	}
+	c.send = append(bytes.TrimSuffix(request, []byte(",")), "]}"...)
+	return "SendMessageBatch", c.send
 }
 
 // Send implements Client.
 func (c *client) Send(due time.Time) (int, error) {
-	for _, body := range c.bodies {
-		Stamp(body, due)
-	}
-	body, err := c.call(c.sendAction, c.send)
+	body, err := c.call(c.nextSend(due))
 	if err != nil {
 		return 0, err
 	}

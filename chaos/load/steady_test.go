@@ -18,9 +18,7 @@ type stalling struct {
 func (s *stalling) Send(due time.Time) (int, error) {
 	s.stall.Do(func() { time.Sleep(100 * time.Millisecond) })
 	time.Sleep(time.Millisecond)
-	body := Body(100)
-	Stamp(body, due)
-	s.bodies <- body
+	s.bodies <- Bodies{Bytes: 100}.Source(0).Append(nil, due)
 	return 1, nil
 }
 

@@ -56,14 +56,15 @@ func run() error {
 	for _, peer := range []struct {
 		name, program string
 		start         func(program string, s *servers) (bench.Service, error)
-		durable       bool
+		isPeer        bool
 	}{
 		{"NATS JetStream", o.NATSServer, startJetStream, true},
 		{"RabbitMQ", o.RabbitMQ, startRabbitMQ, true},
+		{"JetStream with prefetch", o.NATSServer, startStreamingJetStream, false},
 		{"fauxqs", o.Fauxqs, startFauxqs, false},
 		{"a server that does nothing", self, startNothing, false},
 	} {
-		if (o.Backlogs || o.Recovery) && !peer.durable {
+		if (o.Backlogs || o.Recovery) && !peer.isPeer {
 			continue
 		}
 		program, err := filepath.Abs(peer.program)
@@ -74,7 +75,7 @@ func run() error {
 			fmt.Fprintf(os.Stderr, "%s is left out, because it is not installed: %v\n", peer.name, err)
 			continue
 		}
-		systems = append(systems, bench.System{Name: peer.name, Start: func(dir string) (bench.Service, error) {
+		start := func(dir string) (bench.Service, error) {
 			s := &servers{dir: dir}
 			service, err := peer.start(program, s)
 			if err != nil {
@@ -82,7 +83,8 @@ func run() error {
 				return nil, err
 			}
 			return service, nil
-		}})
+		}
+		systems = append(systems, bench.System{Name: peer.name, IsPeer: peer.isPeer, Start: start})
 	}
 	if o.Backlogs {
 		return bench.MeasureBacklogs(ctx, o.Backlog, o.Chasqui, systems[1:], os.Stdout)

@@ -109,12 +109,13 @@ func (j *jetStream) CheckWhole(queue string) error {
 }
 
 // Connect implements bench.Service.
-func (j *jetStream) Connect(queue string, number, batch, bodyBytes int) (load.Client, error) {
+func (j *jetStream) Connect(queue string, number, batch int, bodies load.Bodies) (load.Client, error) {
 	connection, err := nats.Connect(j.addresses[number%hosts])
 	if err != nil {
 		return nil, err
 	}
-	c := &natsClient{connection: connection, queue: queue, batch: batch, body: load.Body(bodyBytes)}
+	c := &natsClient{connection: connection, queue: queue, batch: batch, bodies: bodies.Source(number)}
+	c.sending = make([][]byte, batch)
 	if c.stream, err = jetstream.New(connection); err != nil {
 		return nil, err
 	}
@@ -130,7 +131,8 @@ type natsClient struct {
 	consumer   jetstream.Consumer
 	queue      string
 	batch      int
-	body       []byte
+	bodies     *load.Source
+	sending    [][]byte // the bodies of the latest batch, whose memory the next one reuses
 	kept       []jetstream.Msg
 }
 
@@ -156,10 +158,10 @@ func (c *natsClient) Keep() (int, error) {
 
 // Send implements load.Client.
 func (c *natsClient) Send(due time.Time) (int, error) {
-	load.Stamp(c.body, due)
 	var sent []jetstream.PubAckFuture
-	for range c.batch {
-		one, err := c.stream.PublishAsync(c.queue, c.body)
+	for i := range c.batch {
+		c.sending[i] = c.bodies.Append(c.sending[i][:0], due)
+		one, err := c.stream.PublishAsync(c.queue, c.sending[i])
 		if err != nil {
 			return 0, err
 		}

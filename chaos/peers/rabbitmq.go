@@ -18,9 +18,6 @@ import (
 	"chasqui/chaos/load"
 )
 
-// restWait is how long a client waits for the rest of a batch, because messages come one by one.
-const restWait = 5 * time.Millisecond
-
 // rabbitMQ is a cluster of three nodes with quorum queues.
 type rabbitMQ struct {
 	*servers
@@ -140,12 +137,12 @@ func (r *rabbitMQ) CreateQueue(name string) error {
 }
 
 // Connect implements bench.Service.
-func (r *rabbitMQ) Connect(queue string, number, batch, bodyBytes int) (load.Client, error) {
+func (r *rabbitMQ) Connect(queue string, number, batch int, bodies load.Bodies) (load.Client, error) {
 	connection, err := r.dial(number)
 	if err != nil {
 		return nil, err
 	}
-	c := &rabbitClient{connection: connection, queue: queue, batch: batch, body: load.Body(bodyBytes)}
+	c := &rabbitClient{connection: connection, queue: queue, batch: batch, bodies: bodies.Source(number)}
 	if c.channel, err = connection.Channel(); err != nil {
 		return nil, err
 	}
@@ -157,7 +154,8 @@ type rabbitClient struct {
 	channel    *amqp.Channel
 	queue      string
 	batch      int
-	body       []byte
+	bodies     *load.Source
+	body       []byte               // the latest one, whose memory the next one reuses
 	received   <-chan amqp.Delivery // nil before the first receive
 }
 
@@ -166,12 +164,12 @@ func (c *rabbitClient) Close() { _ = c.connection.Close() } // nothing is under 
 
 // Send implements load.Client.
 func (c *rabbitClient) Send(due time.Time) (int, error) {
-	load.Stamp(c.body, due)
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: c.body}
 	var sent []*amqp.DeferredConfirmation
 	for range c.batch {
+		c.body = c.bodies.Append(c.body[:0], due)
+		message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: c.body}
 		one, err := c.channel.PublishWithDeferredConfirmWithContext(ctx, "", c.queue, false, false, message)
 		if err != nil {
 			return 0, err
@@ -215,24 +213,13 @@ func (c *rabbitClient) ReceiveDelete(arrived func(time.Time)) (count int, err er
 		}
 	}
 	var last amqp.Delivery
-	wait := time.After(receiveWait)
-	for count < c.batch {
-		select {
-		case one, open := <-c.received:
-			if !open {
-				return 0, amqp.ErrClosed
-			}
-			if count == 0 {
-				wait = time.After(restWait)
-			}
-			load.ReadStamp(one.Body, arrived)
-			last, count = one, count+1
-		case <-wait:
-			if count == 0 {
-				return 0, nil
-			}
-			return count, last.Ack(true)
-		}
+	count, err = gather(c.received, c.batch, func(one amqp.Delivery) error {
+		load.ReadStamp(one.Body, arrived)
+		last = one
+		return nil
+	})
+	if count == 0 {
+		return 0, err
 	}
 	return count, last.Ack(true) // and those before it
 }
