@@ -144,6 +144,13 @@ func (h *Host) Stored() int64 {
 	return h.stored
 }
 
+// QueueCount returns how many queues have a partition on this host.
+func (h *Host) QueueCount() int {
+	h.table.mu.Lock()
+	defer h.table.mu.Unlock()
+	return len(h.table.queues)
+}
+
 // Largest returns the n queues that hold the most of a resource, the largest first. It is for operators. So unlike the
 // plan, it lists the consumer groups of a message log separately: purging the log would not free their space.
 func (h *Host) Largest(r Resource, n int) []queue.Holding {

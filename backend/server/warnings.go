@@ -33,6 +33,9 @@ func (s *Server) reportMemoryFull() {
 // Memory returns the memory that messages use, and its limit, 0 if there is none.
 func (s *Server) Memory() (used, limit int64) { return s.budget.Used(), s.cfg.MaxStateBytes }
 
+// QueueCount returns how many queues have a partition on this host.
+func (s *Server) QueueCount() int { return s.budget.QueueCount() }
+
 // CheckMemory measures the messages of all slots, and reports or clears the memory problems. It must be called about
 // every second. Otherwise a host may continue to reject sends after its queues have been emptied.
 func (s *Server) CheckMemory() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,9 +15,13 @@ const (
 	// The heap may grow by garbageBytes between two collections, or by garbagePercentMin of the live heap if that is
 	// more. Half of garbageBytes would cost 4 to 13 % more CPU time.
 	garbageBytes      = 32 << 20
-	garbagePercentMin = 50
+	garbagePercentMin = 33
 	// garbagePercentMax bounds the growth of a tiny heap. The runtime multiplies its minimum of 4 MiB by it.
 	garbagePercentMax = 400
+	// Each collection visits all queues, so a host with many of them should collect rarely. Its heap may grow by
+	// queueHeapBytes for each queue. That is what remains of the 10 KiB in docs/performance.md after the runtime's
+	// overhead. An idle queue leaves half of it to garbage.
+	queueHeapBytes = 9 << 10
 
 	// A process is quiet if it allocates less than quietBytes in quietTime. That allows for an idle host of a cluster. A
 	// quiet process returns its free memory after each releaseBytes. A busy one would pay for that with page faults.
@@ -28,6 +33,12 @@ const (
 	releaseParts     = 4
 	liveBytesPerTick = 64 << 20
 )
+
+// queueCount is the argument of the latest SetQueueCount. Like the heap, it belongs to the whole process.
+var queueCount atomic.Int64
+
+// SetQueueCount tells FitHeap how many queues this process stores.
+func SetQueueCount(queues int) { queueCount.Store(int64(queues)) }
 
 // fitHeap sets the room for garbage after each collection, and returns free memory to the operating system after a
 // burst, until ctx ends.
@@ -41,7 +52,7 @@ func fitHeap(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-collected:
-			next := garbagePercent(readBytes("/gc/heap/live:bytes"))
+			next := garbagePercent(readBytes("/gc/heap/live:bytes"), queueCount.Load())
 			if change := max(next-percent, percent-next); change > percent/10 { // each change stops the world
 				percent = next
 				debug.SetGCPercent(percent)
@@ -60,9 +71,10 @@ func readBytes(metric string) int64 {
 	return int64(samples[0].Value.Uint64())
 }
 
-// garbagePercent returns the GOGC for a live heap of so many bytes.
-func garbagePercent(liveBytes int64) int {
-	return int(min(max(100*garbageBytes/max(1, liveBytes), garbagePercentMin), garbagePercentMax))
+// garbagePercent returns the GOGC for a live heap of so many bytes, in a process that stores so many queues.
+func garbagePercent(liveBytes, queues int64) int {
+	room := garbageBytes + max(0, queues*queueHeapBytes-liveBytes)
+	return int(min(max(100*room/max(1, liveBytes), garbagePercentMin), garbagePercentMax))
 }
 
 // releaser decides when free memory is returned.

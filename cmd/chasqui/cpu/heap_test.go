@@ -7,8 +7,15 @@ import (
 )
 
 func TestGarbageGetsAFixedAmountUntilTheHeapIsLarge(t *testing.T) {
-	for liveMiB, percent := range map[int64]int{0: 400, 4: 400, 16: 200, 32: 100, 64: 50, 4096: 50} {
-		require.Equal(t, percent, garbagePercent(liveMiB<<20), liveMiB)
+	for liveMiB, percent := range map[int64]int{0: 400, 4: 400, 16: 200, 32: 100, 64: 50, 4096: 33} {
+		require.Equal(t, percent, garbagePercent(liveMiB<<20, 1), liveMiB)
+	}
+}
+
+func TestGarbageGetsWhatManyQueuesLeaveOfTheirMemory(t *testing.T) {
+	const queues = 100 << 10 // with 900 MiB
+	for liveMiB, percent := range map[int64]int{400: 133, 600: 55, 900: 33} {
+		require.Equal(t, percent, garbagePercent(liveMiB<<20, queues), liveMiB)
 	}
 }
 

@@ -159,6 +159,7 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		}
 		p.readersLevel.Store(int64(lowestLevel(p.client.Supports, readers)))
 		service.CheckMemory()
+		cpu.SetQueueCount(service.QueueCount())
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
 		vitals.Busy = busy.Percent()
