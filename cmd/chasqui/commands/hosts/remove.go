@@ -82,11 +82,30 @@ func (c *removeCommand) remove(ctx context.Context, admin *access.Admin, progres
 		}
 	}
 	if !roles.backend {
-		return nil
+		// A new host may have registered as a backend host just before its key was revoked.
+		err := setState(ctx, roles.managers, c.ID, catalog.Leaving)
+		if errors.Is(err, metadata.ErrNoSuchIdentity) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return c.remove(ctx, admin, progress)
 	}
+	return setState(ctx, []*metadata.Client{roles.manager}, c.ID, catalog.Removed)
+}
+
+// setState sets the state of a backend host at the first of the managers that knows it. If none does, the error wraps
+// metadata.ErrNoSuchIdentity.
+func setState(ctx context.Context, managers []*metadata.Client, id string, state catalog.State) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
-	return roles.manager.SetHostState(ctx, c.ID, catalog.Removed)
+	for _, manager := range managers {
+		if err = manager.SetHostState(ctx, id, state); !errors.Is(err, metadata.ErrNoSuchIdentity) {
+			break
+		}
+	}
+	return err
 }
 
 // isReplaced reports whether another metadata host takes the place of a host whose key is revoked. A lost host leaves
@@ -130,14 +149,13 @@ func (r *hostRoles) mayLeave(admin *access.Admin, id string) error {
 
 // isOrWasHost returns nil if a host that is in no status was removed before, or has been invited and has never
 // registered. Otherwise the name is wrong.
-func isOrWasHost(ctx context.Context, admin *access.Admin, managers []*metadata.Client, id string) (err error) {
+func isOrWasHost(ctx context.Context, admin *access.Admin, managers []*metadata.Client, id string) error {
+	err := setState(ctx, managers, id, catalog.Removed) // a catalog refuses that for a host with replicas
+	if !errors.Is(err, metadata.ErrNoSuchIdentity) {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
-	for _, manager := range managers { // a catalog refuses that for a host with replicas
-		if err = manager.SetHostState(ctx, id, catalog.Removed); !errors.Is(err, metadata.ErrNoSuchIdentity) {
-			return err
-		}
-	}
 	keys, failure := admin.Client.HostKeys(ctx)
 	if failure != nil {
 		return failure

@@ -38,6 +38,8 @@ type machines struct {
 	lost    []string
 	// staleStatus leaves the backend hosts out of the status, as metadata hosts do that have not replayed their log yet.
 	staleStatus bool
+	// registersLate is a host that registers just before its key is revoked.
+	registersLate string
 	// steps is how many more steps a command takes before it is interrupted. A call has two: the request arrives, and
 	// the answer arrives.
 	steps     int
@@ -145,6 +147,11 @@ func (m *machines) answer(id string, method rpc.Method, body []byte) msgpack.Rec
 	if revoked == "a" {
 		return &catalog.Result{Code: catalog.InUse, Detail: "this is your own key"}
 	}
+	if revoked == m.registersLate {
+		m.registersLate = ""
+		late := catalog.Host{ID: revoked, Incarnation: 1, Address: revoked}
+		m.must(&catalog.Command{Kind: catalog.KindRegisterHost, Host: late})
+	}
 	if len(m.voters) > metadata.MembersMin {
 		m.voters = slices.DeleteFunc(m.voters, func(id string) bool { return id == revoked })
 	}
@@ -248,6 +255,19 @@ func after(t *testing.T, voters string, commands ...command) *machines {
 		require.NoError(t, run(t.Context(), m))
 	}
 	return m
+}
+
+func TestAHostThatRegistersDuringItsRemovalIsRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachines(t, "a", "b", "c")
+		want := m.state(false)
+		token, err := m.invite(t.Context(), "x", "all")
+		require.NoError(t, err)
+		m.join(token)
+		m.registersLate = "x"
+		require.NoError(t, hostRemove("x")(t.Context(), m))
+		require.Equal(t, want, m.state(false))
+	})
 }
 
 func TestCommandsCanBeInterruptedAtAnyStepAndRepeated(t *testing.T) {
