@@ -82,7 +82,7 @@ var excuses = []struct {
 	{UnplacedReplicas, RuleCatchesUp, "hosts are starting, or Raft groups are changing their membership"},
 	{BrokenHosts, "hosts-ready", "a fault persists, or the host is damaged or being removed"},
 	{HiddenFault, "may-stop-true", "a fault persists that the command cannot see"},
-	{TooFewHosts, "replicas-placed", "a cell has fewer backend hosts than replicas, or a host stays half broken"},
+	{TooFewHosts, "replicas-placed", "too few backend or metadata hosts are left, or a host stays half broken"},
 }
 
 // ExcuseCount adds up the cases of an excuse.

@@ -51,7 +51,8 @@ func (c *Past) Check() error {
 		return nil
 	}
 	said, calm := uint64(0), uint64(0)
-	witnessed := len(slots) >= c.Scenario.Topology.SlotCount() // the hosts of a removed cell may have stored nothing
+	// The hosts of a removed cell may have stored nothing, and hosts watch an added slot only from their next round on.
+	witnessed := len(slots) >= c.Scenario.SlotCount()
 	for _, slot := range slots {
 		said, calm, witnessed = said+slot.all, calm+slot.calm, witnessed && slot.witnesses >= witnessesMin
 	}

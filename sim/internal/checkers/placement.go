@@ -102,8 +102,10 @@ func (c *Placement) Check() error {
 			if !c.Cluster.OperatorBusy {
 				said := operator.Run(c.Operator, []string{"status", "-o", "json"}, 0).Said
 				c.checkMajorities(said)
-				if wrong = c.misplaced(said); wrong != "" {
-					c.removeGone(operator, said)
+				wrong = c.misplaced(said)
+				if wrong != "" && !c.removeGone(operator, said) {
+					c.Excuse(outcome.TooFewHosts, c.World.Now(), outcome.Never, false)
+					wrong = ""
 				}
 			}
 			c.Operator.Sleep(placementInterval)
@@ -138,8 +140,9 @@ func (c *Placement) canSpread(cell int) bool {
 }
 
 // removeGone follows the advice of the status for a host that has lost its power for good. The cluster does not replace
-// a host unasked if it was drained, or if another zone would get a majority.
-func (c *Placement) removeGone(operator *cluster.Console, advice string) {
+// a host unasked if it was drained, or if another zone would get a majority. The result is false if the host cannot
+// be removed, because no machine can take its place as a metadata host.
+func (c *Placement) removeGone(operator *cluster.Console, advice string) (possible bool) {
 	for _, m := range c.Cluster.OfRole(scenario.RoleBackend) {
 		gone := func(a *faults.Active) bool { return a.Stays && slices.Contains(a.Hosts, m) }
 		advises := strings.Contains(advice, m.Spec.Name+" is drained and has been silent") ||
@@ -147,9 +150,13 @@ func (c *Placement) removeGone(operator *cluster.Console, advice string) {
 			strings.Contains(advice, "remove the hosts that will not return")
 		if advises && slices.ContainsFunc(c.Faults.Active, gone) {
 			c.advised = true
-			operator.Run(c.Operator, []string{"host", "remove", m.Spec.Name, "--wait=1s"}, cluster.RemovePatience)
+			end := operator.Run(c.Operator, []string{"host", "remove", m.Spec.Name, "--wait=1s"}, cluster.RemovePatience)
+			if strings.Contains(end.Said, "first add another metadata host") {
+				return false
+			}
 		}
 	}
+	return true
 }
 
 const saysEmptied = " holds nothing any more and can be removed"
