@@ -115,9 +115,7 @@ func (c *Catalog) Events(account string, after uint64, limit int) (events []*Eve
 			return false
 		}
 		e := new(Event)
-		if err := msgpack.Decode(r.record, e); err != nil {
-			panic("catalog: an event of its own cannot be read: " + err.Error())
-		}
+		mustDecode(r.record, e)
 		events = append(events, e)
 		return true
 	}

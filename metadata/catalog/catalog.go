@@ -1,7 +1,9 @@
 package catalog
 
 import (
+	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -45,7 +47,7 @@ type Catalog struct {
 	// lastVersion is the version of the latest change, and lastQueueID the ID of the newest queue.
 	lastVersion, lastQueueID uint64
 
-	queues             *btree.BTreeG[*Queue] // by account and name
+	queues             queueTable
 	pushOrSourceQueues *btree.BTreeG[*Queue] // the queues that have a PushUrl or a SourceUrl
 	topicRecords       int                   // how many records in queues are topics or subscriptions
 	consumerGroups     map[uint64][]string   // the sorted names of each log's consumer groups, by the log's ID
@@ -76,7 +78,7 @@ type Catalog struct {
 func New() *Catalog {
 	return &Catalog{
 		level:              anyLevel,
-		queues:             btree.NewG(treeDegree, queueLess),
+		queues:             newQueueTable(),
 		pushOrSourceQueues: btree.NewG(treeDegree, queueLess),
 		tombstones:         btree.NewG(treeDegree, tombstoneExpiryLess),
 		tombstonesByName:   btree.NewG(treeDegree, tombstoneNameLess),
@@ -188,34 +190,31 @@ func (c *Catalog) nextVersion() uint64 {
 
 // Queue returns the record of a queue.
 func (c *Catalog) Queue(account, name string) (*Queue, bool) {
-	return c.queues.Get(&Queue{Account: account, Name: name})
+	return c.queues.get(account, name)
 }
 
 // List returns up to limit queues of an account, sorted by name. It includes only names that begin with prefix. The
 // parameter after is the last name of the previous page, or "" for the first page. more reports whether there is
 // another page.
 func (c *Catalog) List(account, prefix, after string, limit int) (queues []*Queue, more bool) {
-	from := &Queue{Account: account, Name: max(prefix, after)}
-	c.queues.AscendGreaterOrEqual(from, func(q *Queue) bool {
+	for q := range c.queues.from(account, max(prefix, after)) {
 		if q.Account != account || !strings.HasPrefix(q.Name, prefix) {
-			return false
+			break
 		}
 		// The records of topics and subscriptions are hidden, unless the prefix asks for them. They sort after all
 		// ordinary queues, so the scan can stop at the first one.
 		if isHiddenFromList(q.Name, prefix) {
-			return false
+			break
 		}
 		if q.Name == after {
-			return true
+			continue
 		}
 		if len(queues) == limit {
-			more = true
-			return false
+			return queues, true
 		}
 		queues = append(queues, q)
-		return true
-	})
-	return queues, more
+	}
+	return queues, false
 }
 
 // ListSources is like List, but returns the queues whose dead-letter queue is deadLetter in the same account. If
@@ -227,21 +226,24 @@ func (c *Catalog) ListSources(account, deadLetter, after string, limit int) (que
 	if deadLetter != "" {
 		arnSuffix += deadLetter + `"`
 	}
-	c.queues.AscendGreaterOrEqual(&Queue{Account: account, Name: after}, func(q *Queue) bool {
-		if q.Account != account {
-			return false
+	wanted := []byte(arnSuffix)
+	for e := range c.queues.encodedFrom(account, after) {
+		if string(e.account()) != account {
+			break
 		}
-		if q.Name == after || !strings.Contains(q.Attributes.RedrivePolicy, arnSuffix) {
-			return true
+		if e.is(account, after) || !bytes.Contains(e.record(), wanted) { // a record has its strings unchanged
+			continue
+		}
+		q := e.decode()
+		if !strings.Contains(q.Attributes.RedrivePolicy, arnSuffix) {
+			continue
 		}
 		if len(queues) == limit {
-			more = true
-			return false
+			return queues, true
 		}
 		queues = append(queues, q)
-		return true
-	})
-	return queues, more
+	}
+	return queues, false
 }
 
 // Tombstones returns the tombstones of deleted queues, in the order in which they expire.
@@ -257,33 +259,35 @@ func (c *Catalog) Tombstones() []*Tombstone {
 // ListAll returns up to limit queues of all accounts, sorted by account and name. It starts after the queue that
 // account and name identify. more reports whether there is another page.
 func (c *Catalog) ListAll(account, name string, limit int) (queues []*Queue, more bool) {
-	return listAfter(c.queues, account, name, limit)
+	return listAfter(c.queues.from(account, name), account, name, limit)
 }
 
 // ListPushed is like ListAll, but returns only queues that push their messages to a URL (PushUrl) or fetch messages
 // from an external queue (SourceUrl).
 func (c *Catalog) ListPushed(account, name string, limit int) (queues []*Queue, more bool) {
-	return listAfter(c.pushOrSourceQueues, account, name, limit)
+	pushed := func(yield func(*Queue) bool) {
+		c.pushOrSourceQueues.AscendGreaterOrEqual(&Queue{Account: account, Name: name}, yield)
+	}
+	return listAfter(pushed, account, name, limit)
 }
 
-func listAfter(tree *btree.BTreeG[*Queue], account, name string, limit int) (queues []*Queue, more bool) {
-	tree.AscendGreaterOrEqual(&Queue{Account: account, Name: name}, func(q *Queue) bool {
+// listAfter returns the first queues of a sequence, without the one that account and name identify.
+func listAfter(sequence iter.Seq[*Queue], account, name string, limit int) (queues []*Queue, more bool) {
+	for q := range sequence {
 		if q.Account == account && q.Name == name {
-			return true
+			continue
 		}
 		if len(queues) == limit {
-			more = true
-			return false
+			return queues, true
 		}
 		queues = append(queues, q)
-		return true
-	})
-	return queues, more
+	}
+	return queues, false
 }
 
 // putQueue stores the record of a queue, replacing any previous record.
 func (c *Catalog) putQueue(q *Queue) {
-	c.queues.ReplaceOrInsert(q)
+	c.queues.put(q)
 	if q.Attributes.PushUrl != "" || q.Attributes.SourceUrl != "" {
 		c.pushOrSourceQueues.ReplaceOrInsert(q)
 	} else {
@@ -292,24 +296,22 @@ func (c *Catalog) putQueue(q *Queue) {
 }
 
 // QueueAt returns the queue at an index in the order of accounts and names, or nil. It takes time linear in index.
-func (c *Catalog) QueueAt(index int) (found *Queue) {
-	c.queues.Ascend(func(q *Queue) bool {
+func (c *Catalog) QueueAt(index int) *Queue {
+	for e := range c.queues.encodedFrom("", "") {
 		if index == 0 {
-			found = q
-			return false
+			return e.decode()
 		}
 		index--
-		return true
-	})
-	return found
+	}
+	return nil
 }
 
 // QueueCount returns the number of queue records. Topics and subscriptions count too, because they are stored as
 // queues.
-func (c *Catalog) QueueCount() int { return c.queues.Len() }
+func (c *Catalog) QueueCount() int { return c.queues.len() }
 
 // OrdinaryQueueCount returns the number of queues, not counting topics and subscriptions.
-func (c *Catalog) OrdinaryQueueCount() int { return c.queues.Len() - c.topicRecords }
+func (c *Catalog) OrdinaryQueueCount() int { return c.queues.len() - c.topicRecords }
 
 // Host returns the registration of a backend host.
 func (c *Catalog) Host(id string) (*Host, bool) { return c.hosts.Get(&Host{ID: id}) }

@@ -64,13 +64,13 @@ func (c *Catalog) EvacuationCandidates(account, name string, scanLimit int) (can
 	reasons := c.SlotsToVacate()
 	scanned := 0
 	reachedEnd := true
-	c.queues.AscendGreaterOrEqual(&Queue{Account: account, Name: name}, func(q *Queue) bool {
+	for q := range c.queues.from(account, name) {
 		if q.Account == account && q.Name == name { // the previous call has scanned this queue
-			return true
+			continue
 		}
 		if scanned >= scanLimit {
 			reachedEnd = false
-			return false
+			break
 		}
 		scanned++
 		nextAccount = q.Account
@@ -79,7 +79,7 @@ func (c *Catalog) EvacuationCandidates(account, name string, scanLimit int) (can
 		// A consumer group moves with the log queue that it reads, and a leaderless queue cannot move. Only one partition of
 		// a queue can migrate at a time.
 		if q.IsGroup() || !q.HasLeader() || c.migrations[q.ID] != nil {
-			return true
+			continue
 		}
 		for partition, slot := range q.Slots {
 			if reason := reasons[slot]; reason != "" {
@@ -87,8 +87,7 @@ func (c *Catalog) EvacuationCandidates(account, name string, scanLimit int) (can
 					From: slot, Reason: reason})
 			}
 		}
-		return true
-	})
+	}
 	if reachedEnd {
 		return candidates, "", ""
 	}

@@ -30,9 +30,9 @@ func (c *Catalog) recreateLostQueues(cells []Cell, at int) (rejection string) {
 	isOutside := func(slot uint16) bool { return !cell.Has(slot) }
 	var lost []*Queue
 	var blockers []string
-	c.queues.Ascend(func(q *Queue) bool {
+	for q := range c.queues.all() {
 		if !slices.ContainsFunc(q.Slots, cell.Has) {
-			return true
+			continue
 		}
 		// A queue with a partition in another cell blocks the removal. A consumer group needs no check of its own, because it
 		// has the same slots as its log. If these reach into another cell, the log blocks the removal, and deletionOrder
@@ -44,8 +44,7 @@ func (c *Catalog) recreateLostQueues(cells []Cell, at int) (rejection string) {
 		} else {
 			lost = append(lost, q)
 		}
-		return true
-	})
+	}
 	if len(blockers) > 0 {
 		return fmt.Sprintf("%d queues also have partitions in other cells. Receive the messages that are left there, and "+
 			"delete these queues: %s", len(blockers), strings.Join(blockers[:min(len(blockers), listedQueuesMax)], ", "))

@@ -107,7 +107,7 @@ func (c *Catalog) deleteQueue(command *Command) *Result {
 	}
 	q, _ = c.Queue(command.Account, command.Name) // an abort replaces the record
 
-	c.queues.Delete(q)
+	c.queues.delete(q)
 	c.pushOrSourceQueues.Delete(q)
 	c.updateCounts(q, -1) // the partition counts of the slots, and other derived state
 	last := *q
@@ -162,7 +162,7 @@ func (c *Catalog) checkRestorable(t *Tombstone) *Result {
 		window := time.Duration(t.Queue.RestoreMs) * time.Millisecond
 		return rejected(NotRestorable, "queue %d was deleted at %s and could be restored for %s", t.Queue.ID, deletedAt,
 			window)
-	case c.queues.Len() >= QueuesMax:
+	case c.queues.len() >= QueuesMax:
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds %d queues, its limit", QueuesMax)}
 	case slices.ContainsFunc(t.Queue.Slots, inRemovedCell):
 		return rejected(NotRestorable, "messages of queue %d were in a cell that was removed", t.Queue.ID)

@@ -54,6 +54,7 @@
 //	result.go           results and their codes
 //	requests.go         the cache of results, which makes retries idempotent
 //	queue.go            the record of a queue
+//	queue_table.go      the records of all queues, which are kept encoded
 //	queues.go           creating, changing and purging queues by the rules of SQS
 //	deletion.go         deleting and restoring queues
 //	deletion_jump.go    restore windows after a jump of the time

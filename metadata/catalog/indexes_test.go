@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/btree"
 
+	"chasqui/node/msgpack"
 	"chasqui/sim/selfcheck"
 )
 
@@ -16,12 +18,10 @@ import (
 // CheckIndexes compares the indexes and counts with those that follow from the records. It is exported for the tests of
 // package catalog_test.
 func (c *Catalog) CheckIndexes() (work int, err error) {
-	work = c.queues.Len() + c.tombstones.Len() + c.results.byAge.Len() + c.identities.changes.Len()
+	work = c.queues.len() + c.tombstones.Len() + c.results.byAge.Len() + c.identities.changes.Len()
 	if err := cmp.Or(
 		c.checkCounts(), c.results.checkIndexes(), c.identities.checkIndexes(),
-		checkIndex("queues that are pushed or fetched", c.pushOrSourceQueues, c.queues, func(q *Queue) bool {
-			return q.Attributes.PushUrl != "" || q.Attributes.SourceUrl != ""
-		}),
+		c.checkPushed(),
 		checkIndex("deleted queues by name", c.tombstonesByName, c.tombstones, func(*Tombstone) bool { return true }),
 	); err != nil {
 		return 0, fmt.Errorf("catalog: %w", err)
@@ -29,10 +29,26 @@ func (c *Catalog) CheckIndexes() (work int, err error) {
 	return work, nil
 }
 
+// checkPushed checks that pushOrSourceQueues has exactly the queues that belong in it, each in its latest version.
+func (c *Catalog) checkPushed() error {
+	const what = "queues that are pushed or fetched"
+	count := 0
+	for q := range c.queues.all() {
+		if q.Attributes.PushUrl == "" && q.Attributes.SourceUrl == "" {
+			continue
+		}
+		count++
+		if found, ok := c.pushOrSourceQueues.Get(q); !ok || !bytes.Equal(msgpack.Encode(found), msgpack.Encode(q)) {
+			return fmt.Errorf("%s: queue %d is missing or outdated", what, q.ID)
+		}
+	}
+	return selfcheck.Same(what, c.pushOrSourceQueues.Len(), count)
+}
+
 // checkCounts counts the queues anew, as Restore does.
 func (c *Catalog) checkCounts() error {
 	want := &Catalog{slotLoad: make([]int, len(c.slotLoad)), consumerGroups: map[uint64][]string{}}
-	for _, q := range selfcheck.List(c.queues.Ascend) {
+	for q := range c.queues.all() {
 		want.updateCounts(q, 1)
 	}
 	if !maps.EqualFunc(c.consumerGroups, want.consumerGroups, slices.Equal) {
@@ -47,8 +63,8 @@ func (c *Catalog) checkCounts() error {
 func (m *resultCache) checkIndexes() error {
 	bytes, detailBytes := 0, 0
 	for _, r := range selfcheck.List(m.byAge.Ascend) {
-		bytes += r.result.size()
-		detailBytes += r.result.detailSize()
+		bytes += r.decode().result.size()
+		detailBytes += r.detailSize()
 	}
 	return cmp.Or(
 		checkIndex("results by request id", m.byID, m.byAge, func(*cachedResult) bool { return true }),

@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"chasqui/node/level/feature"
 )
@@ -108,7 +109,7 @@ func (c *Catalog) checkCreation(command *Command, attributes *Attributes) *Resul
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: "the queue cannot have grown so"}
 	}
 
-	if c.queues.Len() >= QueuesMax {
+	if c.queues.len() >= QueuesMax {
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds %d queues, its limit", QueuesMax)}
 	}
 	if len(c.slotLoad) == 0 { // slotLoad has one element for each slot
@@ -273,13 +274,7 @@ func (c *Catalog) markPurged(command *Command) *Result {
 }
 
 // AllQueues returns the queues of all accounts, sorted by account and name.
-func (c *Catalog) AllQueues() (all []*Queue) {
-	c.queues.Ascend(func(q *Queue) bool {
-		all = append(all, q)
-		return true
-	})
-	return all
-}
+func (c *Catalog) AllQueues() []*Queue { return slices.Collect(c.queues.all()) }
 
 // CreationAttributes returns the attributes with which an equivalent queue can be created, for example from an export.
 func (q *Queue) CreationAttributes() Attributes {

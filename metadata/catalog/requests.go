@@ -8,6 +8,7 @@ import (
 	"github.com/google/btree"
 
 	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
 )
 
 // This file makes retries idempotent. The catalog caches the result of each command under its request ID. If a client
@@ -40,12 +41,30 @@ type resultCache struct {
 	detailBytes int
 }
 
-// cachedResult is the result of one command. It is immutable.
-type cachedResult struct {
+// resultRecord is the result of one command.
+type resultRecord struct {
 	id        RequestID
 	number    uint64 // counts from 1, so that results of the same millisecond have an order
 	appliedMs int64
 	result    *Result
+}
+
+// cachedResult is a resultRecord in the cache. It is immutable. Few results are ever read again, so they are kept
+// encoded, for the same reasons as in queueTable.
+type cachedResult struct {
+	id        RequestID
+	number    uint64
+	appliedMs int64
+	encoded   []byte // the resultRecord, without Result.Detail
+	detail    string
+	size      int // see Result.size
+}
+
+func (r *cachedResult) decode() *resultRecord {
+	record := new(resultRecord)
+	mustDecode(r.encoded, record)
+	record.result.Detail = r.detail
+	return record
 }
 
 func newResultCache() resultCache {
@@ -64,7 +83,7 @@ func (m *resultCache) lookup(id RequestID) (*Result, bool) {
 	if !ok {
 		return nil, false
 	}
-	return r.result, true
+	return r.decode().result, true
 }
 
 // remember caches a result, and drops the oldest results if the cache exceeds a limit.
@@ -74,7 +93,7 @@ func (c *Catalog) remember(id RequestID, result *Result) {
 	}
 	m := &c.results
 	m.lastNumber++
-	m.add(&cachedResult{id: id, number: m.lastNumber, appliedMs: c.nowMs, result: result})
+	m.add(&resultRecord{id: id, number: m.lastNumber, appliedMs: c.nowMs, result: result})
 	for m.byAge.Len() > RequestsMax || (!c.old.noResultBytesLimit && m.countedBytes(c.level) > requestBytesMax) {
 		m.forgetOldest()
 	}
@@ -88,26 +107,32 @@ func (m *resultCache) countedBytes(level int) int {
 	return m.bytes
 }
 
-// replicated returns the part of a cached result that a snapshot has.
-func (r *cachedResult) replicated(level int) *cachedResult {
-	if level < feature.UnreplicatedTexts || r.result.Detail == "" {
-		return r
+// replicated returns the encoded part of a cached result that a snapshot has.
+func (r *cachedResult) replicated(level int) []byte {
+	if level < feature.UnreplicatedTexts && r.detail != "" {
+		return msgpack.Encode(r.decode())
 	}
-	result := *r.result
-	result.Detail = ""
-	return &cachedResult{id: r.id, number: r.number, appliedMs: r.appliedMs, result: &result}
+	return r.encoded
 }
 
-func (m *resultCache) add(r *cachedResult) {
+func (m *resultCache) add(record *resultRecord) {
+	result := *record.result
+	result.Detail = ""
+	withoutDetail := *record
+	withoutDetail.result = &result
+	r := &cachedResult{
+		id: record.id, number: record.number, appliedMs: record.appliedMs,
+		encoded: msgpack.Encode(&withoutDetail), detail: record.result.Detail, size: result.size(),
+	}
 	m.byID.ReplaceOrInsert(r)
 	m.byAge.ReplaceOrInsert(r)
-	m.bytes += r.result.size()
-	m.detailBytes += r.result.detailSize()
+	m.bytes += r.size
+	m.detailBytes += r.detailSize()
 }
 
-// detailSize returns the length of Detail. Snapshots truncate it, and the size must be the same on a replica that was
-// restored from a snapshot.
-func (r *Result) detailSize() int { return min(len(r.Detail), detailBytesMax) }
+// detailSize returns the length of the detail. Snapshots truncate it, and the size must be the same on a replica that
+// was restored from a snapshot.
+func (r *cachedResult) detailSize() int { return min(len(r.detail), detailBytesMax) }
 
 // size returns roughly how much memory the strings in the queue's record take.
 func (r *Result) size() (size int) {
@@ -139,7 +164,7 @@ func (m *resultCache) forgetExpired(nowMs int64) {
 func (m *resultCache) forgetOldest() {
 	if oldest, ok := m.byAge.DeleteMin(); ok {
 		m.byID.Delete(oldest)
-		m.bytes -= oldest.result.size()
-		m.detailBytes -= oldest.result.detailSize()
+		m.bytes -= oldest.size
+		m.detailBytes -= oldest.detailSize()
 	}
 }

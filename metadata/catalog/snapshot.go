@@ -83,7 +83,7 @@ type Snapshot struct {
 // Snapshot captures the state in constant time, because the B-trees are cloned copy-on-write.
 func (c *Catalog) Snapshot() *Snapshot {
 	clone := *c
-	clone.queues = c.queues.Clone()
+	clone.queues = c.queues.clone()
 	clone.tombstones = c.tombstones.Clone()
 	clone.hosts = c.hosts.Clone()
 	clone.processes = c.processes.Clone()
@@ -168,12 +168,14 @@ func (c *Catalog) writeClusterFrames(f *frameWriter) {
 
 // writeDataFrames writes the queues, and everything else that writeClusterFrames does not write.
 func (c *Catalog) writeDataFrames(f *frameWriter) {
-	writeTree(f, frameQueue, c.queues)
+	for e := range c.queues.encodedFrom("", "") {
+		f.encodedFrame(frameQueue, e.record())
+	}
 	writeTree(f, frameTombstone, c.tombstones)
 	writeTree(f, frameIdentity, c.identities.changes)
 	writeTree(f, frameDataKey, c.dataKeys)
 	c.results.byAge.Ascend(func(r *cachedResult) bool {
-		f.frame(frameRequest, r.replicated(c.level))
+		f.encodedFrame(frameRequest, r.replicated(c.level))
 		return f.err == nil
 	})
 	c.trail.events.Ascend(func(r *encodedEvent) bool {
@@ -316,7 +318,7 @@ func (c *Catalog) readRecord(kind byte, record []byte) error {
 	case frameDataKey:
 		return readInto(record, new(DataKey), func(k *DataKey) { c.dataKeys.ReplaceOrInsert(k) })
 	case frameRequest:
-		return readInto(record, new(cachedResult), c.results.add)
+		return readInto(record, new(resultRecord), c.results.add)
 	case frameEvent:
 		return readInto(record, new(Event), func(e *Event) { c.trail.add(e, record) })
 	case frameHostKey:
@@ -498,7 +500,7 @@ type numberRecord uint64
 func (n *numberRecord) Fields(f *msgpack.Fields) { f.Uint64((*uint64)(n)) }
 
 // Fields implements msgpack.Record.
-func (r *cachedResult) Fields(f *msgpack.Fields) {
+func (r *resultRecord) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Fixed(r.id[:])
 	f.Uint64(&r.number)

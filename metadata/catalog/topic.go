@@ -119,23 +119,27 @@ func isHiddenFromList(record, prefix string) bool {
 func (c *Catalog) Subscriptions(account, afterName, endpoint string, limit int) (found []*Queue, more bool) {
 	topic, _ := ParseTopicRecord(afterName)
 	prefix := SubscriptionRecord(topic, "")
-	c.queues.AscendGreaterOrEqual(&Queue{Account: account, Name: max(prefix, afterName)}, func(q *Queue) bool {
-		if q.Account != account || !strings.HasPrefix(q.Name, prefix) {
-			return false
+	key := Queue{Account: account}
+	for e := range c.queues.encodedFrom(account, max(prefix, afterName)) {
+		key.Name = string(e.name())
+		if string(e.account()) != account || !strings.HasPrefix(key.Name, prefix) {
+			break
+		}
+		q, isPushed := c.pushOrSourceQueues.Get(&key) // these are already decoded
+		if !isPushed {
+			q = e.decode()
 		}
 		url := q.Attributes.PushUrl
 		hasOtherEndpoint := endpoint != "" && url != "" && url != endpoint
 		if q.Name == afterName || hasOtherEndpoint {
-			return true
+			continue
 		}
 		if len(found) == limit {
-			more = true
-			return false
+			return found, true
 		}
 		found = append(found, q)
-		return true
-	})
-	return found, more
+	}
+	return found, false
 }
 
 // checkTopic applies the rules about topics to a command that creates a record, and returns a rejection or nil. The
