@@ -176,14 +176,34 @@ type Source struct {
 	used, stored int64
 	unwritten    int64
 	waiting      int64
-	holdings     map[queue.PartitionID]*queue.Holding
+	holdings     map[queue.PartitionID]reported
+}
+
+// reported is what a source remembers of a partition's Holding, to subtract it later. It has no pointers, so the
+// garbage collector does not have to visit each partition.
+type reported struct {
+	log                    uint64
+	memory, stored, window int64
+	deleted, locked        bool
+	hasName                bool
+}
+
+func reportedOf(h *queue.Holding) reported {
+	return reported{log: h.Log, memory: h.Memory, stored: h.Stored, window: h.Window, deleted: h.Deleted,
+		locked: h.Locked, hasName: h.Name != ""}
+}
+
+// holding returns the Holding of partition id, without its account and name.
+func (r reported) holding(id queue.PartitionID) *queue.Holding {
+	return &queue.Holding{Queue: id.Queue, Log: r.log, Memory: r.memory, Stored: r.stored, Window: r.window,
+		Deleted: r.deleted, Locked: r.locked}
 }
 
 // NewSource adds a source that holds nothing yet. The caller must close it when its replica stops.
 func (h *Host) NewSource() *Source {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := &Source{host: h, holdings: map[queue.PartitionID]*queue.Holding{}}
+	s := &Source{host: h, holdings: map[queue.PartitionID]reported{}}
 	h.sources[s] = struct{}{}
 	return s
 }
@@ -210,7 +230,7 @@ func (s *Source) Report(used int64, holdings []queue.Holding) {
 }
 
 // ReportChanges is like Report, for only the partitions that have changed. changes must call report for each of them,
-// with nil if it is gone, and must not change a holding afterwards. It must not call the Host.
+// with nil if it is gone. It must not call the Host.
 func (s *Source) ReportChanges(used int64, changes func(report func(queue.PartitionID, *queue.Holding))) {
 	h := s.host
 	h.mu.Lock()
@@ -234,9 +254,12 @@ func (s *Source) ReportChanges(used int64, changes func(report func(queue.Partit
 
 // setHolding replaces the holding of a partition, or removes it if after is nil. The caller holds Host.mu.
 func (s *Source) setHolding(id queue.PartitionID, after *queue.Holding) {
-	before := s.holdings[id]
-	if before != nil && after != nil && *before == *after {
-		return
+	var before *queue.Holding
+	if known, ok := s.holdings[id]; ok {
+		if after != nil && known == reportedOf(after) {
+			return
+		}
+		before = known.holding(id)
 	}
 	s.host.table.replace(before, after)
 	var storedChange int64
@@ -246,7 +269,7 @@ func (s *Source) setHolding(id queue.PartitionID, after *queue.Holding) {
 	}
 	if after != nil {
 		storedChange += after.Stored
-		s.holdings[id] = after
+		s.holdings[id] = reportedOf(after)
 	}
 	s.stored += storedChange
 	s.host.stored += storedChange

@@ -167,11 +167,10 @@ type partitionState struct {
 
 // newPartition returns an empty partition whose clock is at nowMs.
 func newPartition(id PartitionID, settings Settings, nowMs int64, memory *bufferTracker) *partition {
-	settings.AsOf = 0 // only meaningful within a command
 	return &partition{
 		partitionState: partitionState{
 			id:                id,
-			settings:          settings,
+			settings:          settings.toStore(),
 			stableOrderFromMs: stableOrderNever,
 			clockMs:           nowMs,
 			tiers:             tiers{messages: sorted.New(compareMessages)},
@@ -206,6 +205,9 @@ func (p *partition) shrink() {
 	}
 	p.groups = shrunk(p.groups)
 	p.tenants = shrunk(p.tenants)
+	if p.messages.Len() == 0 {
+		p.lastSender = ""
+	}
 	if p.extents.Len() == 0 { // it would keep the bookkeeping of a Raft entry in memory
 		p.newestExtent = nil
 	}

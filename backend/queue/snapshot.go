@@ -183,8 +183,8 @@ func (s *State) Snapshot() (*Snapshot, error) {
 			snapshot.tombstones = append(snapshot.tombstones, tombstone{id: id, droppedMs: s.tombstones[id]})
 		}
 	}
-	for _, p := range s.partitions {
-		snapshot.partitions = append(snapshot.partitions, p.capture())
+	for _, id := range s.Partitions() { // IDs are cheaper to sort than the large structs, which WriteTo needs in order
+		snapshot.partitions = append(snapshot.partitions, s.partitions[id].capture())
 	}
 	for _, l := range s.logs {
 		snapshot.logs = append(snapshot.logs, l.capture())

@@ -124,14 +124,27 @@ func (s *Set[T]) Shrink() {
 	}
 	shrunk := Set[T]{compare: s.compare, len: s.len}
 	if s.len > 0 {
-		values := make([]T, 0, s.len)
+		last := newPage[T](s.len) // it has no owner, so the next write copies it
 		s.Ascend(func(x T) bool {
-			values = append(values, x)
+			last.values = append(last.values, x)
 			return true
 		})
-		shrunk.last = &page[T]{values: values} // it has no owner, so the next write copies it
+		shrunk.last = last
 	}
 	*s = shrunk
+}
+
+// newPage returns an empty page without an owner. A page for a single value is one object for the garbage collector.
+func newPage[T any](capacity int) *page[T] {
+	if capacity > 1 {
+		return &page[T]{values: make([]T, 0, capacity)}
+	}
+	single := new(struct {
+		page  page[T]
+		value [1]T
+	})
+	single.page.values = single.value[:0]
+	return &single.page
 }
 
 // Len returns the number of values.
