@@ -15,9 +15,9 @@ import (
 const (
 	// A partition is idle if it has had no command for idleAfter. So a steady flow never goes to disk for other queues.
 	idleAfter = time.Second
-	// If clients visit many queues quickly, a slot can reach hurryFactor times its share within idleAfter. A partition
+	// If clients visit many queues quickly, a slot can reach hurryPercent of its share within idleAfter. A partition
 	// then counts as idle after idleAfterInHurry, in which a consumer can still receive what was reloaded for it.
-	hurryFactor      = 2
+	hurryPercent     = 150
 	idleAfterInHurry = 100 * time.Millisecond
 	// A slot above its share frees another 1/headroomParts of it, so that many partitions share a Raft entry and an fsync.
 	headroomParts = 8
@@ -34,7 +34,7 @@ func (s *Slot) reportWaiting() {
 }
 
 // isFarAboveShare reports whether waiting messages enter memory faster than idle partitions leave it.
-func (b *backlog) isFarAboveShare() bool { return b.waiting > hurryFactor*b.waitingShare }
+func (b *backlog) isFarAboveShare() bool { return 100*b.waiting > hurryPercent*b.waitingShare }
 
 // spillIdle proposes one round of spills and evictions for idle partitions, if the slot is above its share. It wakes
 // its own task for the next round.
