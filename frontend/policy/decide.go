@@ -134,7 +134,6 @@ func Decide(queue *Policy, own []*Policy, r *Request) Decision {
 	for _, p := range own {
 		byOwn = byOwn.and(p.evaluate(r, false))
 	}
-	action := r.service() + ":" + strings.ToLower(r.Action)
 	foreign := r.Principal.Account != r.Account
 	repairs := r.Principal.root() && !foreign && repairing[r.Action]
 	session := verdict{allowsCaller: true}
@@ -151,24 +150,26 @@ func Decide(queue *Policy, own []*Policy, r *Request) Decision {
 	case byOwn.denied:
 		return Decision{Reason: "with an explicit deny in an identity-based policy"}
 	}
-	noQueuePolicy := Decision{Reason: "because no resource-based policy allows the " + action + " action"}
-	noOwnPolicy := Decision{Reason: "because no identity-based policy allows the " + action + " action"}
+	notAllowedBy := func(kind string) Decision {
+		action := r.service() + ":" + strings.ToLower(r.Action)
+		return Decision{Reason: "because no " + kind + " policy allows the " + action + " action"}
+	}
 	switch {
 	case !session.allowsCaller:
-		return Decision{Reason: "because no session policy allows the " + action + " action"}
+		return notAllowedBy("session")
 	case foreign && r.ownerOnly():
-		return noQueuePolicy
+		return notAllowedBy("resource-based")
 	case r.Principal.anonymous():
 		if byQueue.allowsCaller {
 			return Decision{Allowed: true}
 		}
-		return noQueuePolicy
+		return notAllowedBy("resource-based")
 	case foreign && !byQueue.allowsCaller && !byQueue.allowsAccount:
-		return noQueuePolicy
+		return notAllowedBy("resource-based")
 	case r.Principal.root(), byOwn.allowsCaller, !foreign && byQueue.allowsCaller:
 		return Decision{Allowed: true}
 	default:
-		return noOwnPolicy
+		return notAllowedBy("identity-based")
 	}
 }
 

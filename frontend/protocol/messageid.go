@@ -34,4 +34,7 @@ func (id MessageID) AppendText(dst []byte) []byte {
 }
 
 // String returns the canonical form.
-func (id MessageID) String() string { return string(id.AppendText(nil)) }
+func (id MessageID) String() string {
+	var text [36]byte
+	return string(id.AppendText(text[:0]))
+}
