@@ -23,7 +23,8 @@ const (
 	quietTime      = 2 * time.Minute
 	collectionTime = 2 * time.Minute
 	// Two hosts are compared in busyTurns turns each, in which busyMessages are sent, received and deleted.
-	busyTurns, busyMessages = 20, 2500
+	// That spans about five collections beside 100,000 queues.
+	busyTurns, busyMessages = 40, 2500
 )
 
 // smallQueues returns the steps that measure a host beside so many queues with three messages of 1 KiB.

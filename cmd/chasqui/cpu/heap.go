@@ -20,7 +20,7 @@ const (
 	garbagePercentMax = 400
 	// Each collection visits all queues, so a host with many of them should collect rarely. Its heap may grow by
 	// queueHeapBytes for each queue. That is what remains of the 10 KiB in docs/performance.md after the runtime's
-	// overhead. An idle queue leaves half of it to garbage.
+	// overhead. An idle queue leaves more than half of it to garbage.
 	queueHeapBytes = 9 << 10
 
 	// A process is quiet if it allocates less than quietBytes in quietTime. That allows for an idle host of a cluster. A
