@@ -25,6 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/filler"
 	"chasqui/node/nodetest/panics"
 )
 
@@ -294,7 +295,7 @@ func TestAMachineWithoutAWholeCopyFailsItsCheck(t *testing.T) {
 	s.follow(foundingSites)
 	client, ballast := s.newClient(), filepath.Join(disk, "ballast")
 	send := &sqs.SendMessageInput{QueueUrl: createQueue(t, client, "large", nil),
-		MessageBody: aws.String(strings.Repeat("x", 256<<10))}
+		MessageBody: aws.String(filler.Text(256 << 10))}
 	fill(t, ballast, 0)
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		_, err := client.SendMessage(t.Context(), send)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/filler"
 	"chasqui/node/nodetest"
 )
 
@@ -218,7 +219,7 @@ func TestJournalsAreDamaged(t *testing.T) {
 	damaged := map[string]int{"backend-1": 0, "backend-2": 0}
 	for _, host := range []string{"backend-1", "backend-2"} {
 		begin := used(host)
-		done(t, c, "", "msg", "send", "orders", host+strings.Repeat(".", 50_000))
+		done(t, c, "", "msg", "send", "orders", host+filler.Text(50_000))
 		damaged[host] = (begin + used(host)) / 2 // which is in the body
 	}
 	done(t, c, "", "msg", "send", "orders", "after") // damage to the last frame would look like a torn write

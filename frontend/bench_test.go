@@ -104,8 +104,8 @@ func sealed(b *testing.B, keys *encryption.DataKeys, record *catalog.Queue, resu
 	}
 	for i := range result.Messages {
 		m := &result.Messages[i]
-		m.DataKey, m.Body = encrypter.DataKey(),
-			encrypter.Encrypt(&encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)})
+		m.DataKey = encrypter.DataKey()
+		m.Body, _ = encrypter.Encrypt(&encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)}, true)
 	}
 }
 

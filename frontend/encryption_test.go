@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"bytes"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/frontendtest"
+	"chasqui/node/filler"
 )
 
 // marker is in everything of a message that must not be readable behind the frontend.
@@ -64,7 +64,7 @@ func TestTheLargestMessageFitsWhenSealed(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"} {
 		attributes[name] = document{"DataType": "String", "StringValue": "x"}
 	}
-	body := string(bytes.Repeat([]byte("x"), 1<<20-10*(1+6+1)))
+	body := filler.Text(1<<20 - 10*(1+6+1))
 	send := document{"QueueUrl": url, "MessageBody": body, "MessageAttributes": attributes}
 	s.OK("SendMessage", send)
 	require.Equal(t, []string{body}, frontendtest.Bodies(s.Receive(url)))

@@ -87,7 +87,6 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 		wasIdle := state.waited > 0 || len(found) == 0
 		consumer.Receive(len(found), wasIdle, receivedAt) // only counts
 	}
-	s.largeResponses.markIfLarge(record.ID, found, receivedAt)
 	record, err = s.numberingOfReceived(ctx, record, found)
 	if err != nil {
 		return nil, err
@@ -96,6 +95,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 	if err != nil {
 		return nil, err
 	}
+	s.largeResponses.markIfLarge(record.ID, found, receivedAt) // deliver has expanded the bodies
 	if state.span != nil {
 		s.traceReceived(state, found)
 	}

@@ -14,6 +14,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 )
 
 // This file has SendMessage and SendMessageBatch. They validate messages against the queue's record (its entry in the
@@ -244,7 +245,7 @@ func (s *Server) encodeMessage(state *requestState, record *catalog.Queue, encry
 		DeduplicationID:  deduplicationID(record, m),
 	}
 	if encrypter != nil {
-		encryptInto(&send, encrypter, &content)
+		s.encryptInto(&send, encrypter, &content)
 		if m.DedupScope != "" { // replace the hashed deduplication ID by one that includes the topic's scope
 			scoped := content.DeduplicationID + dedupScopeSeparator + m.DedupScope
 			send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(scoped)
@@ -305,9 +306,9 @@ func deduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 //
 // Shortly after encryption was turned on, a send may be the retry of an unencrypted one. The partition remembers that
 // earlier send by its plain ID. So during this time, send.PlaintextDedupID has the plain ID too.
-func encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
+func (s *Server) encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
 	send.DataKey = encrypter.DataKey()
-	send.Body = encrypter.Encrypt(m)
+	send.Body, send.Compressed = encrypter.Encrypt(m, s.records.Level() >= feature.Compression)
 	if m.DeduplicationID != "" {
 		send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(m.DeduplicationID)
 	}

@@ -14,6 +14,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // RestoreOptions are the operator's choices for a restore.
@@ -120,7 +121,7 @@ type restoring struct {
 
 // prepare reads the backup and checks the installation. It changes nothing.
 func (r *restoring) prepare(ctx context.Context, store Store) error {
-	_, shards, err := r.check(ctx)
+	level, shards, err := r.check(ctx)
 	if err != nil {
 		return err
 	}
@@ -128,6 +129,10 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	manifest, err := ReadManifest(ctx, store)
 	if err != nil {
 		return err
+	}
+	if manifest.Compressed && level < feature.Compression {
+		return fmt.Errorf("the backup has compressed messages, which need level %d, and the cluster is at level %d: "+
+			"finish its upgrade first", feature.Compression, level)
 	}
 	var keys [][]byte
 	if err := r.persist(ctx, tryTimeout, func(ctx context.Context) (err error) {

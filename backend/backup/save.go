@@ -215,6 +215,10 @@ func (t *taking) note(part *queue.CapturedPart) {
 	t.Count("messages saved", t.manifest.Messages, 0)
 	for i := range part.Messages {
 		m := &part.Messages[i]
+		if m.Moved.Compressed {
+			t.manifest.Format = format
+			t.manifest.Compressed = true
+		}
 		if m.Moved.Number > 0 {
 			t.aside[m.Partition] = true
 		}

@@ -405,6 +405,7 @@ func (m *message) delivery() queue.Message {
 		MessageID: s.MessageID, Seq: uint64(m.dot), Receive: m.receives, Body: s.Body, Attributes: s.Attributes,
 		SystemAttributes: s.SystemAttributes, SenderID: s.SenderID, Group: s.Group, DedupID: s.DedupID, DataKey: s.DataKey,
 		SentMs: m.sentMs, FirstReceiveMs: m.firstReceiveMs, SizeBytes: int(sizeInSQS(s)),
+		ExpandedBytes: s.ExpandedBytes(),
 	}
 }
 

@@ -22,8 +22,7 @@ const messageBytes = 400
 
 func (m *message) bytes() int64 {
 	s := m.send
-	return int64(messageBytes + len(s.Body) + len(s.Attributes) + len(s.SystemAttributes) + len(s.SenderID) +
-		len(s.Group) + len(s.DedupID))
+	return int64(messageBytes + s.CountedSize() + len(s.SenderID) + len(s.Group) + len(s.DedupID))
 }
 
 // join returns the message with the greater of two holds.
@@ -174,6 +173,4 @@ func (l *line) stats() queue.Stats {
 	return s
 }
 
-func sizeOf(s *queue.Send) int64 {
-	return int64(len(s.Body) + len(s.Attributes) + len(s.SystemAttributes))
-}
+func sizeOf(s *queue.Send) int64 { return int64(s.CountedSize()) }

@@ -91,7 +91,7 @@ func longestPrefix(record *catalog.Queue, messages []queue.PendingMove,
 	partition, limit int) (lastMove uint64, size int) {
 	first := &messages[0]
 	lastMove = lastMoveWhile(messages, func(m *queue.PendingMove) bool {
-		size += len(m.Moved.Body) + len(m.Moved.Attributes) + len(m.Moved.SystemAttributes)
+		size += m.Moved.CountedSize()
 		if m.Target != first.Target || cannotReturn(record, m) {
 			return false
 		}

@@ -185,11 +185,3 @@ func (p *partition) counters() Counters {
 	}
 	return sum
 }
-
-// reportedSize returns the size of the message as SQS counts it, or an estimate if the sender did not provide it.
-func (s *Send) reportedSize() int {
-	if s.SizeBytes != 0 {
-		return int(s.SizeBytes)
-	}
-	return len(s.Body) + len(s.Attributes)
-}

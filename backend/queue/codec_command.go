@@ -192,7 +192,7 @@ func decodeTrue(r *msgpack.Reader) bool {
 //
 //	always         message id, body, attributes, system attributes, sender id, group, dedup id, delay ms
 //	if encrypted   data key, plaintext dedup id
-//	with a size    size
+//	with a size    size, with compressedBit
 //	if recurring   data key, plaintext dedup id and size, even if they are zero, and then the schedule
 func (s *Send) EncodeTo(w *msgpack.Writer) {
 	scheduled := s.Schedule != ""
@@ -223,7 +223,7 @@ func (s *Send) EncodeTo(w *msgpack.Writer) {
 		w.String(s.PlaintextDedupID)
 	}
 	if withSize {
-		w.Uint64(uint64(s.SizeBytes))
+		w.Uint64(encodeSize(s.SizeBytes, s.Compressed))
 	}
 	if scheduled {
 		w.String(s.Schedule)
@@ -401,12 +401,13 @@ func (s *Send) DecodeFrom(r *msgpack.Reader) {
 	s.DataKey = 0
 	s.PlaintextDedupID = ""
 	s.SizeBytes = 0
+	s.Compressed = false
 	s.Schedule = ""
 	// The array's length says which optional values follow.
 	if values == scheduledValues {
 		s.DataKey = r.Uint64()
 		s.PlaintextDedupID = r.String(NameBytesMax)
-		s.SizeBytes = r.Uint32()
+		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
 		s.Schedule = r.String(NameBytesMax)
 		return
 	}
@@ -421,7 +422,7 @@ func (s *Send) DecodeFrom(r *msgpack.Reader) {
 		}
 	}
 	if withSize {
-		s.SizeBytes = r.Uint32()
+		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
 		if s.SizeBytes == 0 {
 			r.Fail("a message with a size of 0")
 		}

@@ -157,6 +157,8 @@ const (
 	keyValues     = 1  // an encrypted message also has its data key
 	// loggedValues is the total for a message from a message log: all sections above, and its sequence number in the log.
 	loggedValues = messageValues + movedValues + keyValues + 1
+	// A compressed message has all these values, even those that are zero, and then its expanded size.
+	compressedValues = loggedValues + 1
 )
 
 // encode writes the message as an array. The decoder infers from its length which sections are present:
@@ -166,11 +168,13 @@ const (
 //	from another queue   earlier receives, source ARN
 //	if encrypted         data key
 //	from a message log   the values of the two rows above, even if zero, and then the sequence number in the log
+//	if compressed        the values of the row above, even if zero, and then the expanded size
 func (m *Message) encode(w *msgpack.Writer) {
 	m.evicted.mustBeRead()
-	fromLog := m.LogSeq != 0
-	withOrigin := m.EarlierReceives != 0 || m.SourceARN != "" || fromLog
-	withKey := m.DataKey != 0 || fromLog
+	compressed := m.ExpandedBytes != 0
+	withLogSeq := m.LogSeq != 0 || compressed
+	withOrigin := m.EarlierReceives != 0 || m.SourceARN != "" || withLogSeq
+	withKey := m.DataKey != 0 || withLogSeq
 	values := messageValues
 	if withOrigin {
 		values += movedValues
@@ -178,7 +182,10 @@ func (m *Message) encode(w *msgpack.Writer) {
 	if withKey {
 		values += keyValues
 	}
-	if fromLog {
+	if withLogSeq {
+		values++
+	}
+	if compressed {
 		values++
 	}
 
@@ -201,8 +208,11 @@ func (m *Message) encode(w *msgpack.Writer) {
 	if withKey {
 		w.Uint64(m.DataKey)
 	}
-	if fromLog {
+	if withLogSeq {
 		w.Uint64(m.LogSeq)
+	}
+	if compressed {
+		w.Uint64(uint64(m.ExpandedBytes))
 	}
 }
 
@@ -313,7 +323,7 @@ func decodeCodes(r *msgpack.Reader) []Code {
 }
 
 func (m *Message) decode(r *msgpack.Reader) {
-	values := r.ArrayLen(loggedValues)
+	values := r.ArrayLen(compressedValues)
 	r.BytesInto(m.MessageID[:])
 	m.Seq = r.Uint64()
 	m.Receive = r.Uint32()
@@ -329,12 +339,17 @@ func (m *Message) decode(r *msgpack.Reader) {
 		r.Fail("message with %d values", values)
 		return
 	}
-	if values == loggedValues {
+	if values >= loggedValues {
 		m.EarlierReceives = r.Uint32()
 		m.SourceARN = r.String(NameBytesMax)
 		m.DataKey = r.Uint64()
 		m.LogSeq = r.Uint64()
-		if m.LogSeq == 0 {
+		if values == compressedValues {
+			m.ExpandedBytes = int(r.UintMax(compressedBit - 1))
+			if m.ExpandedBytes == 0 {
+				r.Fail("a compressed message without a size")
+			}
+		} else if m.LogSeq == 0 {
 			r.Fail("a message of a log without a number")
 		}
 		return

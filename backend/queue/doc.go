@@ -68,6 +68,7 @@
 //	kinds.go         the table of commands and handlers
 //	partition.go     a partition, and the passage of time
 //	message.go       a stored message
+//	message_size.go  the stored, counted and reported size of a message
 //	index.go         the indexes of messages, and their order (package sorted has the data structure)
 //	send.go          sends
 //	receive.go       receives, deletes and visibility changes

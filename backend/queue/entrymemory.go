@@ -83,7 +83,7 @@ func (s *State) EndEntry() {
 // it counts the bytes as used. Otherwise it copies them.
 func (p *partition) retainEntryMemory(c *content, seq uint64) {
 	entry := p.memory.current
-	size := c.size()
+	size := c.storedSize()
 	if entry == nil || size < borrowBytesMin {
 		c.detach()
 		return
@@ -105,12 +105,12 @@ func (p *partition) releaseEntryMemory(c *content) {
 	if e == nil || e.entry == nil {
 		return // c has its own allocation, or its entry has been compacted
 	}
-	e.used -= c.size()
+	e.used -= c.storedSize()
 	if e.used == 0 {
 		p.extents.Delete(e)
 		p.newestExtent = nil // it may be e, so the next message must begin a new one
 	}
-	p.memory.release(e.entry, c.size())
+	p.memory.release(e.entry, c.storedSize())
 }
 
 // releaseAllEntryMemory is releaseEntryMemory for all messages of the partition.

@@ -33,8 +33,9 @@ type content struct {
 	senderID, group, dedupID string
 	// dataKey is the data key that the message is encrypted with, 0 if it is not.
 	dataKey uint64
-	// sizeBytes is the size as SQS counts it, or 0 if unknown; see Send.SizeBytes.
-	sizeBytes uint32
+	// sizeBytes and compressed are Send.SizeBytes and Send.Compressed.
+	sizeBytes  uint32
+	compressed bool
 	// attributes is nil for a message without any.
 	attributes *attributes
 	// history is nil for most messages.
@@ -75,7 +76,7 @@ type attributes struct {
 // It is passed separately so that many messages can share the memory of one string.
 func (c *content) set(s *Send, senderID string) {
 	*c = content{messageID: s.MessageID, senderID: senderID, group: s.Group, dedupID: s.DedupID,
-		dataKey: s.DataKey, sizeBytes: s.SizeBytes}
+		dataKey: s.DataKey, sizeBytes: s.SizeBytes, compressed: s.Compressed}
 	c.setBody(s.Body, s.Attributes, s.SystemAttributes)
 }
 
@@ -93,7 +94,7 @@ func (c *content) setBody(body, messageAttributes, systemAttributes []byte) {
 func (c *content) detach() {
 	var data []byte
 	if c.evicted == nil { // an evicted body is on disk, and needs no memory
-		data = make([]byte, 0, c.size())
+		data = make([]byte, 0, c.storedSize())
 	}
 	copyOf := func(b []byte) []byte {
 		from := len(data)
@@ -105,30 +106,6 @@ func (c *content) detach() {
 		c.attributes = &attributes{attributes: copyOf(c.attributes.attributes), system: copyOf(c.attributes.system)}
 	}
 	c.extent = nil
-}
-
-// size returns the number of bytes in the body and the attributes, whether they are in memory or on disk.
-func (c *content) size() int {
-	if c.evicted != nil {
-		return int(c.evicted.size)
-	}
-	size := len(c.body)
-	if c.attributes != nil {
-		size += len(c.attributes.attributes) + len(c.attributes.system)
-	}
-	return size
-}
-
-// reportedSize returns the size of the message as SQS counts it, or an estimate if its sender did not provide it.
-func (c *content) reportedSize() int {
-	if c.sizeBytes != 0 {
-		return int(c.sizeBytes)
-	}
-	if c.evicted != nil {
-		return int(c.evicted.size - c.evicted.systemSize) // SQS does not count system attributes
-	}
-	attributes, _ := c.encodedAttributes()
-	return len(c.body) + len(attributes)
 }
 
 // encodedAttributes returns the attributes and the system attributes, nil if empty.
@@ -197,6 +174,9 @@ func (m *message) toDelivered() Message {
 		SenderID: m.content.senderID, Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
 		SentMs: m.reportedSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
 		SourceARN: m.content.sourceARN(), SizeBytes: m.content.reportedSize(), evicted: m.content.evicted,
+	}
+	if m.content.compressed {
+		delivered.ExpandedBytes = m.content.size()
 	}
 	if m.content.fromLog != nil {
 		delivered.LogSeq = m.content.fromLog.seq

@@ -294,7 +294,8 @@ func (m *message) toMovedAsNew() Moved {
 		Send: Send{
 			MessageID: m.content.messageID, Body: m.content.body, Attributes: attributes,
 			SystemAttributes: system, SenderID: m.content.senderID,
-			Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey, SizeBytes: m.content.sizeBytes,
+			Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
+			SizeBytes: m.content.sizeBytes, Compressed: m.content.compressed,
 		},
 	}
 }

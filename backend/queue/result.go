@@ -155,6 +155,9 @@ type Message struct {
 	LogSeq uint64
 	// SizeBytes is the size of the message as SQS counts it. It is not sent to clients.
 	SizeBytes int
+	// ExpandedBytes is 0 unless the message is compressed. It is then the counted size (message_size.go), so that the
+	// frontend can plan its memory.
+	ExpandedBytes int
 
 	evicted *BodyRef // not nil if the body must still be read from disk; see Evictable
 }

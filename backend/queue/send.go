@@ -146,9 +146,6 @@ func newSendResult(messages int) *Result {
 	return &r.result
 }
 
-// storedSize returns the number of bytes in the body and the attributes.
-func (s *Send) storedSize() int { return len(s.Body) + len(s.Attributes) + len(s.SystemAttributes) }
-
 // mayBeCopied reports whether the message may be copied out of its Raft entry's buffer as soon as it is stored
 // (entrymemory.go). That is so if it is small, delayed or recurring.
 //

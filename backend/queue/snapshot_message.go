@@ -11,7 +11,7 @@ import "chasqui/node/msgpack"
 //	                                           group, dedup id
 //	history   if content.history is set        original sent ms, earlier receives, source ARN
 //	key       if encrypted, or size follows    data key (0 if it is not encrypted)
-//	size      if content.sizeBytes is set      size as SQS counts it
+//	size      if content.sizeBytes is set      size as SQS counts it, with compressedBit
 //
 // The decoder infers from the number of values which optional sections are present. A message that was copied from a
 // message log has all sections, and then its sequence number in the log. Its "original sent ms" is when it was sent to
@@ -71,7 +71,7 @@ func (m *message) encode(w *msgpack.Writer) {
 		w.Uint64(0)  // no earlier receives
 		w.String("") // no source ARN
 		w.Uint64(m.content.dataKey)
-		w.Uint64(uint64(m.content.sizeBytes))
+		w.Uint64(encodeSize(m.content.sizeBytes, m.content.compressed))
 		w.Uint64(l.seq)
 		return
 	}
@@ -84,7 +84,7 @@ func (m *message) encode(w *msgpack.Writer) {
 		w.Uint64(m.content.dataKey)
 	}
 	if m.content.sizeBytes != 0 {
-		w.Uint64(uint64(m.content.sizeBytes))
+		w.Uint64(encodeSize(m.content.sizeBytes, m.content.compressed))
 	}
 }
 
@@ -171,7 +171,7 @@ func (p *partition) decodeShared(r *msgpack.Reader, kind uint64, values int) (m 
 		s.DataKey = r.Uint64()
 	}
 	if has.size {
-		s.SizeBytes = r.Uint32()
+		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
 	}
 	var inLog *logIdentity
 	if has.logSeq { // the section history then only carries the time of the send to the log

@@ -114,9 +114,9 @@ func (x *evictionIndex) evictCursor(deferred bool) *uint64 {
 
 // countBody updates the index. delta is 1 if m has become resident, and -1 if it no longer is.
 func (x *evictionIndex) countBody(m *message, delta int) {
-	if ref := m.content.evicted; ref != nil {
+	if m.content.evicted != nil {
 		x.evictedCount += delta
-		x.evictedBytes += int64(delta) * int64(ref.size)
+		x.evictedBytes += int64(delta) * int64(m.content.size())
 	} else if delta > 0 { // a new body in memory, which the next search for bodies to evict must not miss
 		cursor := x.evictCursor(m.deferred())
 		*cursor = min(*cursor, m.seq)
@@ -275,7 +275,7 @@ func (p *partition) evict(messages []message) []uint64 {
 	id := SegmentID{Partition: p.id, Number: p.lastSegment}
 	size := 0
 	for i := range messages {
-		size += messages[i].content.size() + bodyFramingBytes
+		size += messages[i].content.storedSize() + bodyFramingBytes
 	}
 	var w msgpack.Writer
 	w.Reset(make([]byte, 0, size))

@@ -101,14 +101,18 @@ func (s *State) PlanIdleSpills(bytes, idleSinceMs int64, keep func(PartitionID) 
 // is how many messages a segment may have.
 func (p *partition) reloadsForMerge(segmentMessages int) (reloads []PendingReload) {
 	for _, l := range [...]*segmentList{p.spilledMain, p.spilledDelayed, p.spilledTenants} {
-		if l == nil || l.recordBytes > reloadBytesMax || l.closed.Len() > planCommandsMax {
+		if l == nil {
+			continue
+		}
+		bytes := max(l.recordBytes, l.bytes) // compressed messages fill a segment with their counted sizes
+		if bytes > reloadBytesMax || l.closed.Len() > planCommandsMax {
 			continue
 		}
 		needed := l.messages / segmentMessages
 		if l == p.spilledTenants {
 			needed += len(p.tenantBacklogs.byGroup) // tenants do not share segments
 		}
-		if l.closed.Len() <= 2*needed+spareSegments+int(l.recordBytes/bytesPerSpareSegment) {
+		if l.closed.Len() <= 2*needed+spareSegments+int(bytes/bytesPerSpareSegment) {
 			continue
 		}
 		l.ascend(func(seg segment) bool {

@@ -158,13 +158,17 @@ func (seg *segment) hasSpaceFor(m *message, limit int) bool {
 	if seg.messages == 0 {
 		return true
 	}
-	return seg.messages < limit && len(seg.records)+m.content.size() <= segmentBytesMax
+	used := len(seg.records)
+	if m.content.compressed && m.content.evicted == nil { // a reload must not bring more than that into the budget
+		used = max(used, int(seg.bytes))
+	}
+	return seg.messages < limit && used+m.content.size() <= segmentBytesMax
 }
 
 // add appends a message whose retention counts from retentionStartMs. It does not change the existing records, which a
 // snapshot may share.
 func (seg *segment) add(m *message, retentionStartMs int64) {
-	if seg.messages >= segmentSampleMessages && len(seg.records)+m.content.size() > cap(seg.records) {
+	if seg.messages >= segmentSampleMessages && len(seg.records)+m.content.storedSize() > cap(seg.records) {
 		seg.growBuffer()
 	}
 	var w msgpack.Writer
@@ -330,7 +334,7 @@ func recordBytesOf(messages []message) int {
 	bytes := len(messages) * recordOverheadBytes
 	for i := range messages {
 		if content := messages[i].content; content.evicted == nil {
-			bytes += content.size()
+			bytes += content.storedSize()
 		}
 	}
 	return bytes

@@ -63,6 +63,10 @@ func drawChange(t *rapid.T, c *Command, before *Settings) *Settings {
 // drawSend draws a message as frontends send it to a queue with these settings.
 func drawSend(t *rapid.T, s *Settings, number int) Send {
 	send := Send{DedupID: fmt.Sprint(number), DelayMs: s.DelayMs}
+	if number%3 == 0 {
+		send.SizeBytes = 30_000
+		send.Compressed = true
+	}
 	if !s.FIFO {
 		send.Group = rapid.SampledFrom([]string{"", "a"}).Draw(t, "tenant")
 		send.DelayMs = rapid.SampledFrom([]int64{0, 0, 700, 80_000}).Draw(t, "delay")

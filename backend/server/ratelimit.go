@@ -47,6 +47,23 @@ func (m *rateLimits) recordResult(request *backend.Execute, result *queue.Result
 		m.refund(request, now)
 	} else if len(result.Messages) > 0 {
 		m.charge(request, result.Messages, now)
+	} else if request.Kind == queue.KindSend {
+		m.chargeExpanded(request, now)
+	}
+}
+
+// chargeExpanded counts the bytes of a send that compression has saved, which allow could not know.
+func (m *rateLimits) chargeExpanded(request *backend.Execute, now time.Time) {
+	command, err := request.Decode()
+	if err != nil {
+		return // the state machine has stored nothing
+	}
+	size := 0
+	for i := range command.Sends {
+		size += command.Sends[i].CountedSize()
+	}
+	if uncounted := meter.Cost(size) - meter.Cost(len(request.Command)); uncounted > 0 {
+		m.meterFor(request, now).Charge(now, uncounted)
 	}
 }
 
@@ -60,7 +77,7 @@ func (m *rateLimits) refund(request *backend.Execute, now time.Time) {
 func (m *rateLimits) charge(request *backend.Execute, messages []queue.Message, now time.Time) {
 	size := 0
 	for i := range messages {
-		size += len(messages[i].Body)
+		size += max(len(messages[i].Body), messages[i].SizeBytes) // the body may be compressed, or still on disk
 	}
 	// The cost is one unit for the request, plus one for each 64 KiB. allow has already counted the unit for the request.
 	m.meterFor(request, now).Charge(now, meter.Cost(size)-1)

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -42,6 +44,22 @@ func TestATooFrequentReceiveTakesNothing(t *testing.T) {
 	empty := receive(1, time.Hour)
 	_, err = w.client.Do(ctx, limited, slot0, &empty)
 	require.NoError(t, err, "a receive that finds nothing costs nothing")
+}
+
+func TestACompressedMessageCostsAsMuchAsItWasSent(t *testing.T) {
+	for _, compressed := range []bool{false, true} {
+		w := newWorld(t)
+		w.configure(1, false)
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		limited := backend.Call{PerSecond: 5}
+		send := &queue.Command{Kind: queue.KindSend, Partition: partition, SettingsVersion: 1,
+			Sends: slices.Repeat([]queue.Send{{Body: []byte("a"), SizeBytes: 100 << 10, Compressed: compressed}}, 10)}
+		_, err := w.client.Do(ctx, limited, slot0, send)
+		require.NoError(t, err)
+		_, err = w.client.Do(ctx, limited, slot0, send)
+		require.Equal(t, compressed, errors.Is(err, backend.ErrThrottled), "%v", err)
+	}
 }
 
 func TestARepeatedCommandIsNotThrottled(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/chaos/load"
+	"chasqui/node/filler"
 )
 
 // This file has the cases of "make footprint" in which a host has very many queues.
@@ -68,7 +69,7 @@ func memoryBeside(queues int) float64 { return baseMiB + float64(queues*queueKiB
 func (r *footprintRun) fillQueues(queues, batchSize, batches int) ([]string, error) {
 	entries := make([]string, batchSize)
 	for i := range entries {
-		entries[i] = fmt.Sprintf(`{"Id":"%d","MessageBody":"%s"}`, i, strings.Repeat("x", 1<<10))
+		entries[i] = fmt.Sprintf(`{"Id":"%d","MessageBody":"%s"}`, i, filler.Text(1<<10))
 	}
 	batch := strings.Join(entries, ",")
 	if err := r.create("q"); err != nil {

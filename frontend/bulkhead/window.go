@@ -151,7 +151,8 @@ func (call windowCall) leave(result *queue.Result) {
 		call.window.stalled = false
 		bytes := 0
 		for i := range result.Messages {
-			bytes += len(result.Messages[i].Body) + len(result.Messages[i].Attributes)
+			m := &result.Messages[i]
+			bytes += max(len(m.Body)+len(m.Attributes), m.ExpandedBytes) // the window also bounds what is expanded at once
 		}
 		// The prediction rises at once, and falls by at most a quarter with each response.
 		call.estimate.bytes = max(bytes, call.estimate.bytes-call.estimate.bytes/4)

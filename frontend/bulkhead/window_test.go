@@ -65,6 +65,15 @@ func TestLargeCallsOfAQueueDoNotHoldUpAnotherQueue(t *testing.T) {
 	}
 }
 
+func TestAWindowCountsCompressedMessagesAsExpanded(t *testing.T) {
+	w := newWindow(nodetest.RealHost(t).Clock)
+	id := queue.PartitionID{Queue: 1}
+	call, err := w.enter(t.Context(), id, predictSize)
+	require.NoError(t, err)
+	call.leave(&queue.Result{Messages: []queue.Message{{Body: []byte("small"), ExpandedBytes: 1 << 20}}})
+	require.Equal(t, 1<<20, w.estimates[id].bytes)
+}
+
 func unnamed() (_, _, _ string) { return }
 
 func TestLargeRequestsTakeTurns(t *testing.T) {

@@ -130,7 +130,8 @@ func TestFrontendsShareTheFirstDataKey(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []uint64{encrypter.DataKey()}, decrypter.DataKeys(),
 			"a new account has no messages that are not sealed")
-		m, err := decrypter.Decrypt(encrypter.DataKey(), encrypter.Encrypt(&Message{Body: []byte("m")}))
+		sealed, _ := encrypter.Encrypt(&Message{Body: []byte("m")}, true)
+		m, err := decrypter.Decrypt(encrypter.DataKey(), sealed)
 		require.NoError(t, err)
 		require.Equal(t, "m", string(m.Body))
 	}
@@ -146,12 +147,12 @@ func TestConsecutiveRequestsShareADerivedKey(t *testing.T) {
 		encrypter, err := d.Encrypter(t.Context(), queueWith(""))
 		require.NoError(t, err)
 		for range 3 {
-			text := encrypter.Encrypt(&Message{Body: []byte("m")})
+			text, _ := encrypter.Encrypt(&Message{Body: []byte("m")}, true)
 			sealed = append(sealed, text)
 			halves[string(text[1:][:halfNonceBytes])]++
 			halves[string(text[1+halfNonceBytes:headBytes])]++
 		}
-		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}) }))
+		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}, true) }))
 	}
 	require.Len(t, halves, 1+len(sealed), "one first half, and a second half for each message")
 	decrypter, err := d.Decrypter(t.Context(), queueWith(""))
@@ -252,7 +253,7 @@ func TestAKeyManagementServiceGoesAway(t *testing.T) {
 		queue := queueWith("alias/shop")
 		s, err := d.Encrypter(t.Context(), queue)
 		require.NoError(t, err)
-		sealed := s.Encrypt(&Message{Body: []byte("m")})
+		sealed, _ := s.Encrypt(&Message{Body: []byte("m")}, true)
 		asked := service.asked
 
 		service.refusal = ErrUnavailable
@@ -370,7 +371,7 @@ func TestAKeyOfAServiceIsRotated(t *testing.T) {
 		queue := queueWith("alias/shop")
 		s, err := d.Encrypter(t.Context(), queue)
 		require.NoError(t, err)
-		sealed := s.Encrypt(&Message{Body: []byte("m")})
+		sealed, _ := s.Encrypt(&Message{Body: []byte("m")}, true)
 
 		both, err := first.WithNext(host.Random)
 		require.NoError(t, err)

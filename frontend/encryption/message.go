@@ -24,7 +24,8 @@ import (
 //
 //	MD5 of the body 16 | length, attributes | length, system attributes | length, deduplication id | body
 //
-// Lengths are varints. The message id, the times, the sender, the message group and the size stay readable.
+// Lengths are varints. The body may be compressed (compress.go). The message id, the times, the sender, the message
+// group and the size stay readable.
 type Message struct {
 	Body []byte
 	// BodyDigest is the MD5 of the body. Receivers get it with every message, and need not compute it again.
@@ -43,6 +44,8 @@ type Encrypter struct {
 	// first is the account's first key, whose HMACs stand for deduplication ids.
 	first   *dataKey
 	earlier bool
+	// hasOwnKey is true if the queue names a KMS key of its own.
+	hasOwnKey bool
 }
 
 // Encrypter returns what encrypts messages for a queue now. It is nil if messages are not encrypted. Errors:
@@ -56,7 +59,8 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 		return nil, err
 	}
 	now := d.host.Clock.Now()
-	s := &Encrypter{random: d.host.Random, queue: queue.ID, key: first, first: first}
+	s := &Encrypter{random: d.host.Random, queue: queue.ID, key: first, first: first,
+		hasOwnKey: ownKeyName(queue) != ""}
 	s.earlier = queue.CreatedMs < a.first.CreatedMs && now.Before(time.UnixMilli(a.first.CreatedMs).Add(retryWindow))
 	if name := d.kmsOf(queue); name != "" {
 		if s.key, err = d.ownKey(ctx, queue, name); err != nil {
@@ -69,8 +73,16 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 // DataKey returns the id of the data key that encrypts.
 func (s *Encrypter) DataKey() uint64 { return s.key.id }
 
-// Encrypt encrypts a message.
-func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, m) }
+// Encrypt encrypts a message. mayCompress says whether all hosts can read compressed messages.
+func (s *Encrypter) Encrypt(m *Message, mayCompress bool) (sealed []byte, isCompressed bool) {
+	if mayCompress && !s.hasOwnKey {
+		sealed = compress(m.Body, func(body []byte) []byte { return s.key.encrypt(s.random, versionCompressed, m, body) })
+	}
+	if sealed != nil {
+		return sealed, true
+	}
+	return s.key.encrypt(s.random, version, m, m.Body), false
+}
 
 // DeduplicationID returns what stands for a deduplication id in the queue. earlier is what stood for it before the
 // messages of the account were encrypted. It is empty if no send from before that time can be repeated any more.
@@ -123,8 +135,16 @@ var ownAliases = []string{"alias/aws/sqs", "alias/aws/sns"}
 // kmsOf returns the name of the KMS key for new messages of a queue, "" for the keyring. Without any key management
 // service the keyring serves for all names, so that programs written for AWS work.
 func (d *DataKeys) kmsOf(queue *catalog.Queue) string {
+	if len(d.kms) == 0 {
+		return ""
+	}
+	return ownKeyName(queue)
+}
+
+// ownKeyName returns the queue's KmsMasterKeyId, or "" if that is none or one of ownAliases.
+func ownKeyName(queue *catalog.Queue) string {
 	name := queue.Attributes.KmsMasterKeyId
-	if len(d.kms) == 0 || slices.Contains(ownAliases, name[strings.LastIndexByte(name, ':')+1:]) {
+	if slices.Contains(ownAliases, name[strings.LastIndexByte(name, ':')+1:]) {
 		return ""
 	}
 	return name
@@ -139,8 +159,8 @@ type dataKey struct {
 	id     uint64
 	cipher *xaes
 	// aad is authenticated with every message: the version, the id, and the account. So no message can be given to
-	// another account.
-	aad []byte
+	// another account. aadCompressed has versionCompressed instead.
+	aad, aadCompressed []byte
 	// deduplication is the key for the HMACs of deduplication ids, and nonces that for the nonces of secrets.
 	deduplication, nonces []byte
 	prefix                noncePrefix
@@ -170,9 +190,11 @@ func (p *noncePrefix) apply(nonce []byte) {
 }
 
 func newDataKey(record *catalog.DataKey, key [keyBytes]byte) *dataKey {
-	about := binary.BigEndian.AppendUint64([]byte{version}, record.ID)
+	aadOf := func(version byte) []byte {
+		return append(binary.BigEndian.AppendUint64([]byte{version}, record.ID), record.Account...)
+	}
 	return &dataKey{
-		id: record.ID, cipher: newXAES(key), aad: append(about, record.Account...),
+		id: record.ID, cipher: newXAES(key), aad: aadOf(version), aadCompressed: aadOf(versionCompressed),
 		deduplication: hmacOf(key[:], []byte("deduplication ids")), nonces: hmacOf(key[:], []byte("nonces of secrets")),
 	}
 }
@@ -185,16 +207,24 @@ func hmacOf(key []byte, texts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// encrypt encrypts a message.
-func (k *dataKey) encrypt(random node.Random, m *Message) []byte {
+// encrypt encrypts a message. body is m.Body in the form that the version format demands.
+func (k *dataKey) encrypt(random node.Random, format byte, m *Message, body []byte) []byte {
 	room := len(m.BodyDigest) + 3*binary.MaxVarintLen32 + len(m.Attributes) + len(m.SystemAttributes) +
-		len(m.DeduplicationID) + len(m.Body)
+		len(m.DeduplicationID) + len(body)
 	b := append(begin(random, room), m.BodyDigest[:]...)
+	b[0] = format
 	k.prefix.apply(b[1:])
 	b = append(binary.AppendUvarint(b, uint64(len(m.Attributes))), m.Attributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.SystemAttributes))), m.SystemAttributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.DeduplicationID))), m.DeduplicationID...)
-	return k.cipher.encrypt(append(b, m.Body...), k.aad)
+	return k.cipher.encrypt(append(b, body...), k.aadFor(format))
+}
+
+func (k *dataKey) aadFor(format byte) []byte {
+	if format == versionCompressed {
+		return k.aadCompressed
+	}
+	return k.aad
 }
 
 // decrypt decrypts a message in the memory of sealed, which the message then uses.
@@ -202,11 +232,19 @@ func (k *dataKey) decrypt(sealed []byte) (Message, error) {
 	if len(sealed) < headBytes {
 		return Message{}, errDamaged
 	}
-	text, err := k.cipher.decrypt(sealed[headBytes:headBytes], sealed, k.aad)
+	format := sealed[0]
+	if format != version && format != versionCompressed {
+		return Message{}, errDamaged
+	}
+	text, err := k.cipher.open(sealed[headBytes:headBytes], sealed, k.aadFor(format))
 	if err != nil {
 		return Message{}, err
 	}
-	return readMessage(text)
+	m, err := readMessage(text)
+	if err == nil && format == versionCompressed {
+		m.Body, err = expand(m.Body)
+	}
+	return m, err
 }
 
 func readMessage(text []byte) (m Message, err error) {
@@ -242,6 +280,8 @@ func (k *dataKey) deduplicationID(queue uint64, id string) string {
 //	version 1 | nonce 24 | ciphertext | tag 16
 const (
 	version = 1
+	// versionCompressed is only for messages. It says that the body is compressed.
+	versionCompressed = 2
 
 	keyBytes   = 32
 	nonceBytes = 24
@@ -341,7 +381,15 @@ func (x *xaes) encrypt(text, about []byte) []byte {
 // decrypt decrypts what encrypt has encrypted with the same about, and appends the text to to. It may decrypt in place,
 // if to is sealed[headBytes:headBytes].
 func (x *xaes) decrypt(to, sealed, about []byte) ([]byte, error) {
-	if len(sealed) < headBytes+tagBytes || sealed[0] != version {
+	if len(sealed) == 0 || sealed[0] != version {
+		return nil, errDamaged
+	}
+	return x.open(to, sealed, about)
+}
+
+// open is decrypt for a caller that has checked the version.
+func (x *xaes) open(to, sealed, about []byte) ([]byte, error) {
+	if len(sealed) < headBytes+tagBytes {
 		return nil, errDamaged
 	}
 	gcm, nonce := x.gcm(sealed[1:])

@@ -22,10 +22,10 @@ func TestMessagesAreSealedAndOpened(t *testing.T) {
 			DeduplicationID: "id"},
 		{Body: []byte("x")},
 	} {
-		sealed := key.encrypt(random, &m)
+		sealed := key.encrypt(random, version, &m, m.Body)
 		require.Len(t, sealed, headBytes+tagBytes+16+3+len(m.Attributes)+len(m.SystemAttributes)+
 			len(m.DeduplicationID)+len(m.Body))
-		require.NotEqual(t, sealed, key.encrypt(random, &m))
+		require.NotEqual(t, sealed, key.encrypt(random, version, &m, m.Body))
 		for name, other := range map[string]*dataKey{"account": testKey(7, "111122223334"),
 			"id": testKey(8, "111122223333")} {
 			_, err := other.decrypt(bytes.Clone(sealed))
@@ -60,7 +60,7 @@ func TestDeduplicationIDs(t *testing.T) {
 func FuzzOpen(f *testing.F) {
 	random, key := nodetest.RealHost(f).Random, testKey(7, "111122223333")
 	f.Add([]byte{})
-	f.Add(key.encrypt(random, &Message{Body: []byte("body"), Attributes: []byte("a"), DeduplicationID: "d"}))
+	f.Add(key.encrypt(random, version, &Message{Attributes: []byte("a"), DeduplicationID: "d"}, []byte("body")))
 	f.Add(append(make([]byte, 16), 1, 'a', 0, 0, 'b'))
 	f.Add(append(make([]byte, 16), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -70,7 +70,7 @@ func FuzzOpen(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := key.decrypt(key.encrypt(random, &m))
+		again, err := key.decrypt(key.encrypt(random, version, &m, m.Body))
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(m.Body, again.Body) && bytes.Equal(m.Attributes, again.Attributes) && m.DeduplicationID ==
 			again.DeduplicationID)
@@ -83,7 +83,7 @@ func BenchmarkSeal(b *testing.B) {
 	b.ReportAllocs()
 	b.SetBytes(int64(len(m.Body)))
 	for b.Loop() {
-		key.encrypt(random, &m)
+		key.encrypt(random, version, &m, m.Body)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestMessagesShareHalfOfTheirNoncesOnlyUpToTheLimit(t *testing.T) {
 	const messages = 3 * prefixUsesMax
 	firstHalves, secondHalves := map[string]int{}, map[string]bool{}
 	for range messages {
-		nonce := key.encrypt(random, &Message{})[1:headBytes]
+		nonce := key.encrypt(random, version, &Message{}, nil)[1:headBytes]
 		firstHalves[string(nonce[:halfNonceBytes])]++
 		secondHalves[string(nonce[halfNonceBytes:])] = true
 	}
@@ -105,7 +105,7 @@ func TestMessagesShareHalfOfTheirNoncesOnlyUpToTheLimit(t *testing.T) {
 func BenchmarkOpen(b *testing.B) {
 	random, key := nodetest.RealHost(b).Random, testKey(7, "111122223333")
 	m := Message{Body: bytes.Repeat([]byte("lazy dog"), 128)}
-	sealed := key.encrypt(random, &m)
+	sealed := key.encrypt(random, version, &m, m.Body)
 	work := make([]byte, len(sealed))
 	b.ReportAllocs()
 	b.SetBytes(1024)

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"chasqui/node/filler"
 )
 
 // A body begins with a token that is unique in the run and ends in padding, with a checksum of both between them:
@@ -39,7 +41,11 @@ func newBody(token string, bytes int, random *rand.Rand) string {
 	var padding strings.Builder
 	if room > 0 {
 		runes := []rune(paddingText)
-		for i := random.IntN(len(runes)); ; i = (i + 1) % len(runes) {
+		first := random.IntN(len(runes))
+		if first%2 == 1 && room > len(paddingText) { // half of the bodies cannot be compressed
+			padding.WriteString(filler.Text(room - len(paddingText)))
+		}
+		for i := first; ; i = (i + 1) % len(runes) {
 			if padding.Len()+utf8.RuneLen(runes[i]) > room {
 				break
 			}

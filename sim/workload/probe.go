@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"chasqui/node/filler"
 )
 
 // Probe is a client that finds out whether one frontend serves. It tries each request once. One thread at a time uses
@@ -66,7 +68,7 @@ func (p *Probe) UseSlot(queue string) (id string, err error) {
 // SendBytes sends a message of about so many bytes, and returns its ID.
 func (p *Probe) SendBytes(queue string, bytes int) (id string, err error) {
 	var sent sentAnswer
-	fields := sendFields{MessageBody: Canary + strings.Repeat("x", bytes)}
+	fields := sendFields{MessageBody: Canary + filler.Text(bytes)}
 	err = p.ask("SendMessage", sendRequest{QueueURL: pathOf(queue), sendFields: fields}, &sent)
 	return sent.MessageID, err
 }

@@ -53,4 +53,6 @@ const (
 	Takes = 13
 	// SplitsOnDisk splits a partition without reloading its backlog. Its halves then share segments on disk.
 	SplitsOnDisk = 13
+	// Compression lets frontends compress the body of a message before they encrypt it.
+	Compression = 13
 )

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/node"
+	"chasqui/node/filler"
 )
 
 type BenchCommand struct {
@@ -210,8 +210,8 @@ func (r *benchRun) nextDue() time.Duration {
 }
 
 func (r *benchRun) send(ctx context.Context) {
-	filler := strings.Repeat("x", r.Size)
-	body := filler
+	padding := filler.Text(r.Size)
+	body := padding
 	batch := &sqs.SendMessageBatchInput{QueueUrl: r.url}
 	for i := range r.Batch {
 		batch.Entries = append(batch.Entries, types.SendMessageBatchRequestEntry{Id: aws.String(fmt.Sprint(i)),
@@ -221,7 +221,7 @@ func (r *benchRun) send(ctx context.Context) {
 		due := r.clock.Now()
 		if r.Rate > 0 {
 			after := r.nextDue()
-			due, body = r.began.Add(after), fmt.Sprintf("%0*x", benchStampBytes, int64(after))+filler[benchStampBytes:]
+			due, body = r.began.Add(after), fmt.Sprintf("%0*x", benchStampBytes, int64(after))+padding[benchStampBytes:]
 			if node.Wait(ctx, r.clock, due.Sub(r.clock.Now())) != nil {
 				return
 			}

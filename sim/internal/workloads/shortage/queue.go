@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/node/filler"
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/outcome"
 	"chasqui/sim/workload"
@@ -113,7 +114,11 @@ func (q *queue) must(action string, request object, answer any) {
 func (q *queue) newEntry(bytes int) entry {
 	e := entry{ID: strconv.Itoa(len(q.sent))}
 	name := e.ID + " " + workload.Canary + q.url + " "
-	e.Body = strings.Repeat(name, 1+bytes/len(name))
+	padding := []byte(filler.Text(bytes))
+	for at := 0; at < len(padding); at += 16 * len(name) { // so rarely that the body is not compressed
+		copy(padding[at:], name)
+	}
+	e.Body = name + string(padding)
 	if bytes > 0 {
 		e.Attributes = map[string]attribute{"name": {"String", name}}
 	}
