@@ -66,6 +66,26 @@ func TestACompressedMessageCountsAsItWasSentInEveryTier(t *testing.T) {
 	require.True(t, m.toMovedAsNew().Compressed)
 }
 
+func TestOneEntryReloadsFewLargeMessagesHoweverWellTheyShrink(t *testing.T) {
+	id := PartitionID{Queue: 1}
+	s := NewState()
+	s.SegmentsOnDisk = true
+	apply := func(c Command) {
+		c.Partition, c.SettingsVersion = id, 1
+		require.Equal(t, OK, s.ApplyCommand(1_000_000, &c).Code, c.Kind)
+	}
+	apply(Command{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: RetentionMsMax}})
+	large := compressedSend()
+	large.SizeBytes = 1 << 20
+	for range 50 {
+		apply(Command{Kind: KindSend, Sends: []Send{large}})
+	}
+	for s.partition(id).messages.Len() > 0 {
+		apply(Command{Kind: KindSpill, Spill: &Spill{MaxMessages: SegmentMessagesMax}})
+	}
+	require.Len(t, s.EarlyReloads(id, 1000), reloadCountedBytesMax>>20-1) // NextReload has the first
+}
+
 func TestTheExpandedSizeReachesTheFrontend(t *testing.T) {
 	for _, m := range []Message{
 		{Body: []byte("b"), DataKey: 7, ExpandedBytes: 50_000},

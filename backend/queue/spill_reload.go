@@ -42,6 +42,9 @@ const (
 	headersAhead = 64
 	// reloadBytesMax bounds the size of the segments that are reloaded with one Raft entry.
 	reloadBytesMax = 2 << 20
+	// reloadCountedBytesMax bounds the size of their messages after expansion. A crowd of consumers may receive them all
+	// at once, and frontends must then hold them.
+	reloadCountedBytesMax = 2 * reloadBytesMax
 	// groupsScanMax is how many unlocked FIFO groups lacksUsableMessages examines.
 	groupsScanMax = 16
 )
@@ -273,11 +276,15 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 
 	first := p.spilledMain.first().number
 	var messages, bytes int
+	var countedBytes int64
 	p.spilledMain.closed.Ascend(func(seg segment) bool {
 		messages += seg.messages
 		bytes += seg.size
+		if len(seg.pins()) == 0 { // otherwise seg.bytes includes bodies in other segments
+			countedBytes += seg.bytes
+		}
 		enoughMessages := messages > max(messagesMax, headersAhead) && !p.splitNeedsMemory()
-		if enoughMessages || bytes > reloadBytesMax {
+		if enoughMessages || bytes > reloadBytesMax || countedBytes > reloadCountedBytesMax {
 			return false
 		}
 		if seg.number != first { // NextReload returns the first
