@@ -21,10 +21,10 @@ type deadLetterShowCommand struct {
 
 // Help is shown by chasqui dlq show --help.
 func (*deadLetterShowCommand) Help() string {
-	return `Compares the latest 500 dead letters with the messages that are waiting in their source queue and have not
-been received yet. If nothing distinguishes the dead letters, or no messages are waiting, the command shows what nearly
-all dead letters have in common. It changes nothing. It needs the same permissions as "chasqui msg peek", and for the
-comparison sqs:ListDeadLetterSourceQueues. It does not work with other SQS services.
+	return `Compares the latest 500 dead letters, or about 16 MiB of them, with the messages that are waiting in their
+source queue and have not been received yet. If nothing distinguishes the dead letters, or no messages are waiting, the
+command shows what nearly all dead letters have in common. It changes nothing. It needs the same permissions as
+"chasqui msg peek", and for the comparison sqs:ListDeadLetterSourceQueues. It does not work with other SQS services.
 
 Examples:
 
@@ -32,9 +32,10 @@ Examples:
     chasqui dlq show orders-dead -o json | jq '.traits[0]'`
 }
 
-// Limits of a comparison. The web console has the same.
+// Limits of a comparison. The first two are for each queue.
 const (
 	comparedMessages = 500
+	comparedBytes    = 16 << 20
 	comparedSources  = 5
 )
 
@@ -50,12 +51,12 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 	if err != nil {
 		return err
 	}
-	fieldsIn := func(url string, request peek.Scan) ([][]fields.Field, error) {
+	fieldsIn := func(url string, request peek.Scan) (_ [][]fields.Field, hasMore bool, _ error) {
 		inspector := d.Inspect(g, selected, &c.InspectorFlags, connection, url)
 		defer inspector.Close()
 		return sample(ctx, inspector, request)
 	}
-	dead, err := fieldsIn(*url, peek.Scan{Newest: true})
+	dead, hasOlder, err := fieldsIn(*url, peek.Scan{Newest: true})
 	if err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 		if source == *url {
 			continue
 		}
-		more, err := fieldsIn(source, peek.Scan{Filter: peek.Filter{State: peek.Visible}})
+		more, _, err := fieldsIn(source, peek.Scan{Filter: peek.Filter{State: peek.Visible}})
 		if access.IsDenied(err) {
 			fmt.Fprintln(g.Stderr, "note: a source queue is not compared:", err)
 			denied = true
@@ -102,7 +103,7 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 		rows = append(rows, []string{cli.Printable(what), fmt.Sprintf("%d of %d", t.Dead, common.Dead), others})
 	}
 	if d.Output == "table" {
-		_, err := fmt.Fprintln(g.Stdout, introduce(&common, strings.Join(names, ", "), denied))
+		_, err := fmt.Fprintln(g.Stdout, introduce(&common, strings.Join(names, ", "), denied, hasOlder))
 		if err != nil || len(rows) == 0 {
 			return err
 		}
@@ -110,10 +111,11 @@ func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *De
 	return cli.Show(g.Stdout, d.Output, common, []string{"FIELD", "DEAD LETTERS", "WAITING"}, rows)
 }
 
-// introduce says what the traits of dead letters are. denied is true if the user may not read some source queue.
-func introduce(c *fields.Comparison, sources string, denied bool) string {
+// introduce says what the traits of dead letters are. denied is true if the user may not read some source queue, and
+// hasOlder if the queue may have more dead letters than were compared.
+func introduce(c *fields.Comparison, sources string, denied, hasOlder bool) string {
 	dead := fmt.Sprintf("%d dead letters", c.Dead)
-	if c.Dead == comparedMessages {
+	if hasOlder {
 		dead = "the latest " + dead
 	}
 	switch {
@@ -136,12 +138,12 @@ func introduce(c *fields.Comparison, sources string, denied bool) string {
 
 // sample returns the fields of the first messages of a scan. Of a source queue's visible messages, it leaves out those
 // that have been received, because they may be about to die.
-func sample(ctx context.Context, queue scanner, request peek.Scan) (all [][]fields.Field, err error) {
-	found, _, err := (&search{queue: queue}).collect(ctx, request, comparedMessages)
+func sample(ctx context.Context, queue scanner, request peek.Scan) (all [][]fields.Field, hasMore bool, err error) {
+	found, sum, err := (&search{queue: queue, bytesMax: comparedBytes}).collect(ctx, request, comparedMessages)
 	for i := range found {
 		if m := &found[i]; !m.Locked && (request.State != peek.Visible || m.Receives == 0) {
 			all = append(all, fields.Of(fieldsOf(m)))
 		}
 	}
-	return all, err
+	return all, !sum.Done, err
 }

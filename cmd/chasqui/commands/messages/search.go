@@ -31,6 +31,8 @@ type search struct {
 	show func(examined int) error
 	// examinedMax ends a scan early, unless it is 0.
 	examinedMax int
+	// bytesMax ends it once the bodies that it has found have that size, unless it is 0.
+	bytesMax int
 }
 
 // showSearch returns a search.show. total is about how many messages the queue has, or 0.
@@ -41,7 +43,11 @@ func showSearch(progress *cli.Progress, total int) func(int) error {
 // collect returns up to most messages. After an error, it returns those that it has found before.
 func (s *search) collect(ctx context.Context, request peek.Scan, most int) (found []peek.Message, sum peek.Progress,
 	err error) {
-	for len(found) < most && !sum.Done && (s.examinedMax == 0 || sum.Examined < s.examinedMax) {
+	bytes := 0
+	for len(found) < most && !sum.Done {
+		if (s.examinedMax > 0 && sum.Examined >= s.examinedMax) || (s.bytesMax > 0 && bytes >= s.bytesMax) {
+			break
+		}
 		request.Limit = min(peek.ScanMax, most-len(found))
 		page, err := s.queue.Scan(ctx, &request)
 		if err != nil && ctx.Err() != nil {
@@ -51,6 +57,9 @@ func (s *search) collect(ctx context.Context, request peek.Scan, most int) (foun
 			return found, sum, err
 		}
 		found = append(found, page.Messages...)
+		for i := range page.Messages {
+			bytes += len(page.Messages[i].Body)
+		}
 		sum.Add(page.Progress)
 		if s.show != nil {
 			if err := s.show(sum.Examined); err != nil {

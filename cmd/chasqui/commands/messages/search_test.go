@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -169,7 +170,7 @@ func TestAPeekShowsAllMessagesWithAnID(t *testing.T) {
 func TestAComparisonSaysWhatItHasNotSeen(t *testing.T) {
 	comparison := &fields.Comparison{Dead: comparedMessages, Traits: make([]fields.Trait, 1)}
 	const want = "the latest 500 dead letters; you may not read the messages to compare them with. They have in common:"
-	require.Equal(t, want, introduce(comparison, "", true))
+	require.Equal(t, want, introduce(comparison, "", true, true))
 }
 
 func TestAMessageThatIsGoneAfterALostResponseMayHaveBeenTaken(t *testing.T) {
@@ -211,4 +212,18 @@ func TestOtherServicesAreToldFromOldAndFailingFrontends(t *testing.T) {
 		_, err := connection.Inspect("q").Scan(t.Context(), &peek.Scan{})
 		require.ErrorContains(t, err, c.want, fmt.Sprint(c))
 	}
+}
+
+// largeMessages is an endless queue with one message of 1 MiB in each page.
+type largeMessages struct{ body string }
+
+func (q largeMessages) Scan(context.Context, *peek.Scan) (*peek.Page, error) {
+	return &peek.Page{Messages: []peek.Message{{Body: q.body}}}, nil
+}
+
+func TestASampleOfLargeMessagesIsShort(t *testing.T) {
+	found, hasMore, err := sample(t.Context(), largeMessages{body: strings.Repeat("x", 1<<20)}, peek.Scan{})
+	require.NoError(t, err)
+	require.Len(t, found, comparedBytes>>20)
+	require.True(t, hasMore)
 }
