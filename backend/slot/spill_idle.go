@@ -17,7 +17,7 @@ const (
 	idleAfter = time.Second
 	// If clients visit many queues quickly, a slot can reach hurryPercent of its share within idleAfter. A partition
 	// then counts as idle after idleAfterInHurry, in which a consumer can still receive what was reloaded for it.
-	hurryPercent     = 125
+	hurryPercent     = 150
 	idleAfterInHurry = 100 * time.Millisecond
 	// A slot above its share frees another 1/headroomParts of it, so that many partitions share a Raft entry and an fsync.
 	headroomParts = 8
