@@ -256,7 +256,7 @@ func (p *partition) checkExtents(messages []message, usedOf map[*extent]int) err
 			return fmt.Errorf("message %d is in the extent of messages %d to %d of %v", m.seq, e.first, e.last,
 				e.partition.id)
 		default:
-			usedOf[e] += m.content.size()
+			usedOf[e] += m.content.storedSize()
 		}
 	}
 	for _, e := range selfcheck.List(p.extents.Ascend) {
