@@ -151,4 +151,8 @@ func (all *summaries) giveUpOn(p *partition) {
 }
 
 // Reconsider lets PlanIdleSpills try partition id again, because its limits have become stricter.
-func (s *State) Reconsider(id PartitionID) { s.markChanged(id) }
+func (s *State) Reconsider(id PartitionID) {
+	if p := s.partition(id); p != nil && p.waitingMemory() > 0 { // most idle partitions are already on disk
+		s.markChanged(id)
+	}
+}
