@@ -2,6 +2,7 @@ package cpu
 
 import (
 	"context"
+	"math"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync/atomic"
@@ -22,6 +23,9 @@ const (
 	// queueHeapBytes for each queue. That is what remains of the 10 KiB in docs/performance.md after the runtime's
 	// overhead. An idle queue leaves more than half of it to garbage.
 	queueHeapBytes = 9 << 10
+	// While clients use all queues at once, the live heap can exceed that allowance by more than garbageBytes. Garbage
+	// then gives up the excess, but at most 1/cutParts of the allowance, and 1/cutParts of its own room.
+	cutParts = 3
 
 	// A process is quiet if it allocates less than quietBytes in quietTime. That allows for an idle host of a cluster. A
 	// quiet process returns its free memory after each releaseBytes. A busy one would pay for that with page faults.
@@ -73,8 +77,12 @@ func readBytes(metric string) int64 {
 
 // garbagePercent returns the GOGC for a live heap of so many bytes, in a process that stores so many queues.
 func garbagePercent(liveBytes, queues int64) int {
-	room := garbageBytes + max(0, queues*queueHeapBytes-liveBytes)
-	return int(min(max(100*room/max(1, liveBytes), garbagePercentMin), garbagePercentMax))
+	allowance := queues * queueHeapBytes
+	room := max(garbageBytes+max(0, allowance-liveBytes), liveBytes*garbagePercentMin/100)
+	if excess := liveBytes - allowance - garbageBytes; excess > 0 {
+		room -= min(excess, allowance/cutParts, room/cutParts)
+	}
+	return int(min(math.Round(100*float64(room)/float64(max(1, liveBytes))), garbagePercentMax))
 }
 
 // releaser decides when free memory is returned.

@@ -19,6 +19,13 @@ func TestGarbageGetsWhatManyQueuesLeaveOfTheirMemory(t *testing.T) {
 	}
 }
 
+func TestGarbageYieldsWhileManyQueuesExceedTheirMemory(t *testing.T) {
+	const queues = 5 << 10 // with 45 MiB
+	for liveMiB, percent := range map[int64]int{64: 50, 80: 36, 90: 24, 4096: 33} {
+		require.Equal(t, percent, garbagePercent(liveMiB<<20, queues), liveMiB)
+	}
+}
+
 func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
 	var r releaser
 	var allocated, live int64
