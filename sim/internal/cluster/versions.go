@@ -85,6 +85,9 @@ func (v *Versions) OpensRelease() bool {
 	return v.Release.Level > 0 && v.Release.Level < level.Supported().Oldest
 }
 
+// RunsRelease reports whether a host runs, or ran last, a release instead of this version or the next.
+func (v *Versions) RunsRelease(m *Member) bool { return m.RanOther && v.Release.Level > 0 }
+
 // runsIncompatible reports whether a host runs, or ran last, the release of OpensRelease.
 func (v *Versions) runsIncompatible(m *Member) bool { return m.RanOther && v.OpensRelease() }
 

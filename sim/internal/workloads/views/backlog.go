@@ -23,6 +23,9 @@ func (w *Views) Finale() error {
 	s := w.Scenario
 	isQuiet := !s.Topology.Migrates() && !s.MovesHosts() && !s.HasEnding() && len(w.Faults.Active) == 0 &&
 		w.Cluster.Ailment() == "" && w.Clients.Drained()
+	if slices.ContainsFunc(w.Cluster.Present(scenario.RoleFrontend), w.Cluster.Versions.RunsRelease) {
+		return nil // the command needs upgraded frontends, and says so
+	}
 	if !s.Views || !s.Topology.SpillsEarly() || !isQuiet || w.Cluster.LastOperator() == nil || !w.Needs(ruleViews) {
 		return nil
 	}
