@@ -39,9 +39,9 @@
 // and 26 % waiting for a core. The leader has one log entry in flight at a time, so a request first waits for the
 // previous entry.
 //
-// A send of 64 KiB allocates twelve times its size on the three hosts together, but each copy costs less than 1 % of
-// the CPU time. Reusing these buffers would therefore gain little, and risk their use after release. Reading a request
-// into one buffer, a smaller buffer for RPC, and GOGC=100 also make little difference.
+// An incompressible send of 64 KiB allocates twelve times its size on the three hosts together, but each copy costs
+// less than 1 % of the CPU time. Reusing these buffers would therefore gain little, and risk their use after release.
+// Reading a request into one buffer, a smaller buffer for RPC, and GOGC=100 also make little difference.
 //
 // # Backlogs
 //
