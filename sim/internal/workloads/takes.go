@@ -79,7 +79,7 @@ func (named) Takes(b harness.Base) harness.Workload {
 	suffix := []string{"", ".fifo"}[w.random.IntN(2)]
 	w.from = cluster.TakesPrefix + "from" + suffix
 	w.to = cluster.TakesPrefix + "to" + suffix
-	w.fromLog = w.random.IntN(4) == 0
+	w.fromLog = w.random.IntN(4) == 0 && w.Scenario.Topology.Shards == 0 // a catalog with shards has no logs
 	return w
 }
 
