@@ -67,7 +67,7 @@ func TestTheFieldsOfANotificationAreThoseOfItsMessage(t *testing.T) {
 func TestAComparisonLeavesOutTheEnvelope(t *testing.T) {
 	var dead [][]Field
 	for i := range 4 {
-		dead = append(dead, Of(notification(fmt.Sprintf(`{"order":%d,"currency":"XXX"}`, i))))
+		dead = append(dead, Of(notification(fmt.Sprintf(`{"order":%d,"currency":"CHF"}`, i))))
 	}
 	var names []string
 	for _, trait := range Compare(dead, nil).Traits {
