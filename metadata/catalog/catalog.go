@@ -231,7 +231,8 @@ func (c *Catalog) ListSources(account, deadLetter, after string, limit int) (que
 		if string(e.account()) != account {
 			break
 		}
-		if e.is(account, after) || !bytes.Contains(e.record(), wanted) { // a record has its strings unchanged
+		// An encoded record contains its redrive policy as plain text, so most records need not be decoded.
+		if e.is(account, after) || !bytes.Contains(e.record(), wanted) {
 			continue
 		}
 		q := e.decode()

@@ -115,7 +115,8 @@ func (q *queue) newEntry(bytes int) entry {
 	e := entry{ID: strconv.Itoa(len(q.sent))}
 	name := e.ID + " " + workload.Canary + q.url + " "
 	padding := []byte(filler.Text(bytes))
-	for at := 0; at < len(padding); at += 16 * len(name) { // so rarely that the body is not compressed
+	// The name takes only a sixteenth of the body, which is too little for a frontend to compress it.
+	for at := 0; at < len(padding); at += 16 * len(name) {
 		copy(padding[at:], name)
 	}
 	e.Body = name + string(padding)
