@@ -253,8 +253,8 @@ footprint: build bin/bench ## check memory use, disk writes and restart times wi
 durations: ## measure the first build, the tests, make sim and the gate, here and at a release: AGAINST=COMMIT ONLY="build test"
 	.ci/durations "$(AGAINST)" $(ONLY)
 
-# FAUXQS is an emulator of SQS, the last version for Node.js 20.
-FAUXQS := fauxqs@1.9.2
+# FAUXQS is an emulator of SQS.
+FAUXQS := fauxqs@2.8.0
 bin/.npm/node_modules/fauxqs:
 	npm install --silent --prefix bin/.npm $(FAUXQS) || echo "$(FAUXQS) cannot be installed here"
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// setup-go reads "go 1.26.0" in go.mod as exactly that version, which lacks all later security fixes.
+// setup-go reads "go 1.27.0" in go.mod as exactly that version, which lacks all later security fixes.
 func TestWorkflowsUseTheLatestFixesOfGoAndCanReadWhatRootWrote(t *testing.T) {
 	module, err := os.ReadFile("go.mod")
 	require.NoError(t, err)

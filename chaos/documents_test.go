@@ -179,7 +179,6 @@ func arrive(t *testing.T) *newcomer {
 	if packages, err := exec.Command("npm", "root", "--global").Output(); err == nil {
 		require.NoError(t, os.Symlink(strings.TrimSpace(string(packages)), filepath.Join(home, "node_modules")))
 	}
-	n.env = append(n.env, "NODE_NO_WARNINGS=1") // The SDK warns of versions of Node.js that it will soon not support.
 	return n
 }
 

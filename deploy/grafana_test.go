@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/VictoriaMetrics/metricsql"
-	"github.com/go-json-experiment/json"
 	"github.com/stretchr/testify/require"
 )
 

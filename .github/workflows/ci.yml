@@ -16,7 +16,7 @@ jobs:
           fetch-depth: 0 # releases are built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # with all security fixes
       - run: sudo env "PATH=$PATH" .ci/run # as root, because it installs what it tries
       - run: sudo chown -R "$USER" . # only their owner can read data folders

@@ -23,8 +23,11 @@ jobs:
           fetch-depth: 0 # releases are built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # with all security fixes
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v2 # Kubernetes comes from conda-forge
         if: matrix.name == 'containers'
       - run: sudo env "PATH=$PATH" .ci/long ${{ matrix.parts }} # as root, because it installs what it tries
@@ -48,7 +51,7 @@ jobs:
           fetch-depth: 0 # releases are built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # with all security fixes
       # The date begins the numbers of a night's seeds, so every night has others.
       - run: make sim-build sim FIRST="$(date +%Y%m%d)00000" FOR=3h DETAILS=1

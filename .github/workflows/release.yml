@@ -25,7 +25,7 @@ jobs:
           fetch-depth: 0 # what has changed is in the history
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # with all security fixes
       - run: echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
       - run: sudo env "PATH=$PATH" make release IMAGE="$IMAGE" # as root, because buildah gives files to another user
@@ -74,7 +74,7 @@ jobs:
           fetch-depth: 0 # releases are built from the history
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # with all security fixes
       - run: make docs
       - uses: actions/upload-pages-artifact@v5

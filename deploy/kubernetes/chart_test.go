@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
-	"helm.sh/helm/v3/pkg/engine"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -40,8 +41,8 @@ func render(t *testing.T, given values) (*release, error) {
 // renderChart reads every object as Kubernetes does, and refuses names that Kubernetes does not know.
 func renderChart(t *testing.T, c *chart.Chart, given values, upgrade bool) (*release, error) {
 	t.Helper()
-	options := chartutil.ReleaseOptions{Name: "shop", Namespace: "default", IsInstall: !upgrade, IsUpgrade: upgrade}
-	all, err := chartutil.ToRenderValues(c, given, options, chartutil.DefaultCapabilities)
+	options := common.ReleaseOptions{Name: "shop", Namespace: "default", IsInstall: !upgrade, IsUpgrade: upgrade}
+	all, err := util.ToRenderValues(c, given, options, common.DefaultCapabilities)
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"helm.sh/helm/v3/pkg/chart"
-	"helm.sh/helm/v3/pkg/chart/loader"
-	"helm.sh/helm/v3/pkg/chartutil"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/chart/common"
 )
 
 // chartOf returns the chart as deploy/release makes it for a version.
@@ -34,7 +34,7 @@ func releasedValues(t *testing.T) map[string]values {
 		}
 		text, err := exec.Command("git", "show", commit+":"+file).Output()
 		require.NoError(t, err)
-		found[commit[:8]], err = chartutil.ReadValues(text)
+		found[commit[:8]], err = common.ReadValues(text)
 		require.NoError(t, err)
 	}
 	require.NotEmpty(t, found)

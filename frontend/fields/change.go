@@ -1,12 +1,11 @@
 package fields
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Condition chooses messages that have a field with a value.

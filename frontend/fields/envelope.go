@@ -1,13 +1,12 @@
 package fields
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // envelope is the JSON object in which a topic delivers a message, unless the subscription is raw.

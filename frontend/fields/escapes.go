@@ -1,9 +1,8 @@
 package fields
 
 import (
+	"encoding/json/jsontext"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // escapeDepthMax is how often a search removes escapes. The envelope of a topic has JSON within a JSON string.

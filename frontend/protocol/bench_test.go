@@ -2,13 +2,12 @@ package protocol
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // batchBody is a SendMessageBatch of ten messages of 1 KiB, with a quote or line break now and then.

@@ -7,7 +7,7 @@
 // protocols work from these descriptions.
 //
 // The package has its own JSON scanner, because decoding is a large part of a frontend's work. A batch of ten messages
-// of 1 KiB takes 8.7 µs, against 43 µs with go-json-experiment. A fuzz test compares the scanner with that library.
+// of 1 KiB takes 8.7 µs, against 43 µs with encoding/json/v2. A fuzz test compares the scanner with that package.
 //
 // Decoding errors are *[DecodeError]. They have no SQS error code, because a table in package frontend gives
 // every error its code and HTTP status.

@@ -1,6 +1,9 @@
 package protocol
 
-import "io"
+import (
+	"io"
+	"uuid"
+)
 
 // MessageID identifies a message. It is a UUID of version 4 (RFC 9562). Request IDs and the IDs of tasks have the same
 // form.
@@ -24,17 +27,9 @@ func RandomID(source io.Reader) MessageID {
 // AppendText appends the canonical form to dst. It has 36 characters: groups of 8, 4, 4, 4 and 12 hexadecimal digits,
 // with hyphens between them.
 func (id MessageID) AppendText(dst []byte) []byte {
-	for i, b := range id {
-		if i == 4 || i == 6 || i == 8 || i == 10 {
-			dst = append(dst, '-')
-		}
-		dst = append(dst, hexDigits[b>>4], hexDigits[b&0xf])
-	}
+	dst, _ = uuid.UUID(id).AppendText(dst) // it never fails
 	return dst
 }
 
 // String returns the canonical form.
-func (id MessageID) String() string {
-	var text [36]byte
-	return string(id.AppendText(text[:0]))
-}
+func (id MessageID) String() string { return uuid.UUID(id).String() }

@@ -3,7 +3,7 @@ package cli
 import (
 	"errors"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"chasqui/node/textfile"
 )

@@ -2,11 +2,10 @@ package cli
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"chasqui/node/textfile"
 )

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"unicode"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"chasqui/node/textfile"
 )
@@ -76,15 +76,18 @@ func (r *jsonReader) node() *yaml.Node {
 	token, _ := r.Token() // the text is valid
 	offset := int(r.InputOffset())
 	r.line, r.counted = r.line+bytes.Count(r.text[r.counted:offset], []byte("\n")), offset
-	n := &yaml.Node{Kind: yaml.ScalarNode, Line: r.line, Value: "null"}
+	n := &yaml.Node{Kind: yaml.ScalarNode, Line: r.line, Tag: "!!null", Value: "null"}
 	switch token := token.(type) {
 	case string:
-		n.Value, n.Style = token, yaml.DoubleQuotedStyle
+		n.Tag, n.Value, n.Style = "!!str", token, yaml.DoubleQuotedStyle
 	case bool, json.Number:
-		n.Value = fmt.Sprint(token)
+		var document yaml.Node
+		_ = yaml.Unmarshal(fmt.Append(nil, token), &document) // these are valid YAML too, so the parser finds their tag
+		n.Tag, n.Value = document.Content[0].Tag, document.Content[0].Value
 	case json.Delim:
-		if n.Kind, n.Value = yaml.SequenceNode, ""; token == '{' {
-			n.Kind = yaml.MappingNode
+		n.Kind, n.Tag, n.Value = yaml.SequenceNode, "!!seq", ""
+		if token == '{' {
+			n.Kind, n.Tag = yaml.MappingNode, "!!map"
 		}
 		for r.More() {
 			n.Content = append(n.Content, r.node())
@@ -131,8 +134,12 @@ func checkYAML(n *yaml.Node, place string, texts []string) (err error) {
 	}
 	below := place
 	for i, part := range n.Content {
-		if isName := n.Kind == yaml.MappingNode && i%2 == 0; isName && part.Kind == yaml.ScalarNode &&
-			part.ShortTag() != "!!merge" {
+		isName := n.Kind == yaml.MappingNode && i%2 == 0
+		isMerge := part.Kind == yaml.ScalarNode && part.ShortTag() == "!!merge"
+		if isMerge && !isName { // the library would drop the value <<
+			part.Tag = "!!str"
+		}
+		if isName && part.Kind == yaml.ScalarNode && !isMerge {
 			part.Tag, below = "!!str", path.Join(place, strings.ToLower(part.Value))
 			if part.Style == 0 && strings.IndexFunc(part.Value, unicode.IsSpace) == 0 { // as copied from a web page
 				err = cmp.Or(err, fmt.Errorf("line %d is indented with %U, but YAML requires spaces",

@@ -245,6 +245,13 @@ func TestWrittenQueuesAreReadAgain(t *testing.T) {
 	require.Equal(t, first.String(), second.String())
 }
 
+func TestALongValueIsWrittenOnOneLine(t *testing.T) {
+	long := strings.Repeat("word ", 40) + "end"
+	var text strings.Builder
+	require.NoError(t, Write(&text, []Queue{{Name: "q", Tags: map[string]string{"note": long}}}, nil))
+	require.Contains(t, text.String(), long)
+}
+
 func TestDescribe(t *testing.T) {
 	q, leftOut := Describe("q", "1", map[string]string{
 		"VisibilityTimeout": "30", "DelaySeconds": "901", "ContentBasedDeduplication": "true",

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"chasqui/cmd/chasqui/cli"
 )
@@ -149,9 +149,14 @@ func Content(queues []Queue, topics []Topic) map[string]any {
 
 // Write writes declarations as Read reads them. Equal ones always give the same text.
 func Write(w io.Writer, queues []Queue, topics []Topic) error {
-	encoder := yaml.NewEncoder(w)
-	encoder.SetIndent(2)
-	return errors.Join(encoder.Encode(Content(queues, topics)), encoder.Close())
+	const noFolding = -1
+	text, err := yaml.Dump(Content(queues, topics),
+		yaml.WithV3Defaults(), yaml.WithIndent(2), yaml.WithLineWidth(noFolding))
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(text)
+	return err
 }
 
 // oneLine is a map that YAML has on one line.

@@ -1,10 +1,9 @@
 package filter
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Attribute is a message attribute.

@@ -2,10 +2,9 @@ package filter
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // object is an object of a message while it is read. It keeps no values, only how they match, so a message needs little

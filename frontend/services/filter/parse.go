@@ -1,12 +1,11 @@
 package filter
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Limits of a policy (SNS developer guide, "Filter policy constraints").

@@ -77,7 +77,7 @@ func TestMistakes(t *testing.T) {
 		{"x { a = }", "a value is missing"},
 		{"x { a = b = c }", `'=' is not allowed in an unquoted string`},
 		{"x { a = \"b\n\" }", "a quote is missing"},
-		{"x { a = \"\\q\" }", "invalid character"},
+		{"x { a = \"\\q\" }", "invalid escape sequence"},
 		{"x = \"\"\"a", `""" is missing`},
 		{"x..y = 1", "a name is missing"},
 		{"x", "the file ends in the middle of a name"},
