@@ -52,6 +52,8 @@ func New(host node.Host, key *Key, pins []Pin) *Network {
 	n.config = &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{key.certificate},
 		Rand: host.Random, Time: host.Clock.Now,
+		// Both ends are chasqui. By default, each client would also generate a slow P-384 key for other servers.
+		CurvePreferences: []tls.CurveID{tls.X25519MLKEM768},
 		// Names, dates and issuers are ignored. VerifyConnection, which every handshake calls, checks the key.
 		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error { return n.verify(state, "") },
