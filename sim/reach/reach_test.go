@@ -93,8 +93,8 @@ func TestTheBlocksOfAllProgramsAddUp(t *testing.T) {
 	require.NoError(t, err)
 	p.files = append(p.files, &file{name: "node/unlinked/a.go", blocks: []block{{statements: 3}}, ran: []byte{0}})
 	require.ErrorContains(t, p.Report(&strings.Builder{}), "no code has run")
-	p.Collect(memoryOf(p.files[0], 24))
-	p.Collect(memoryOf(p.files[0], 10, 15))
+	p.Collect(memoryOf(p.files[0], 25))
+	p.Collect(memoryOf(p.files[0], 11, 15))
 	p.AddSeed(7)
 	text := report(t, p)
 	for _, want := range []string{
@@ -111,7 +111,7 @@ func TestTheBlocksOfAllProgramsAddUp(t *testing.T) {
 	require.NoError(t, p.Write(out))
 	for name, want := range map[string]string{
 		FunctionsFile: "\t" + sampleName + ": forgotten excused\n",
-		PageFile:      `if n &lt; 0 </span><span class="cov0" title="0">{`,
+		PageFile:      `<span class="cov0" title="0">n = -n`,
 	} {
 		text, err := os.ReadFile(filepath.Join(out, name))
 		require.NoError(t, err)

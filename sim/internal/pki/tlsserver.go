@@ -8,6 +8,8 @@ import (
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/hmac"
+	"crypto/mlkem"
+	"crypto/mlkem/mlkemtest"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -16,8 +18,8 @@ import (
 )
 
 // Frontends ask issuers only by HTTPS. Package crypto/tls takes its keys from the operating system, so a run with it
-// would not repeat itself. This file has as much of a server for TLS 1.3 (RFC 8446) as a Go client needs: X25519,
-// AES-128-GCM and Ed25519, with a fixed key. It keeps no secrets.
+// would not repeat itself. This file has as much of a server for TLS 1.3 (RFC 8446) as a Go client needs:
+// X25519MLKEM768, AES-128-GCM and Ed25519, with a fixed key. It keeps no secrets.
 //
 //	record:    | type 1 | 3 3 | length 2 | content |      encrypted: type 23, and the true type ends the content
 //	handshake: | type 1 | length 3 | content |
@@ -36,13 +38,10 @@ func ServeTLS(conn io.ReadWriter, own Certified, answer func(request []byte) []b
 	if err != nil {
 		return err
 	}
-	// In the client's hello, the session ID follows 38 bytes, and the key for X25519 follows its group and its length.
-	_, share, found := bytes.Cut(transcript, []byte{0, 29, 0, 32})
-	if !found || len(share) < 32 || len(transcript) < 39+32 {
-		return errors.New("the client offers no key for X25519")
+	ourShare, shared, err := exchangeKeys(transcript, own.Key.Seed())
+	if err != nil {
+		return err
 	}
-	key := Must(ecdh.X25519().NewPrivateKey(own.Key.Seed()))
-	shared := Must(key.ECDH(Must(ecdh.X25519().NewPublicKey(share[:32]))))
 	say := func(kind byte, parts ...[]byte) []byte {
 		message := append([]byte{kind}, withLength(3, parts...)...)
 		transcript = append(transcript, message...)
@@ -56,7 +55,8 @@ func ServeTLS(conn io.ReadWriter, own Certified, answer func(request []byte) []b
 	next := func(secret, input []byte) []byte {
 		return Must(hkdf.Extract(sha256.New, input, expand(secret, "derived", empty[:], 32)))
 	}
-	extensions := withLength(2, []byte{0, 43, 0, 2, 3, 4}, []byte{0, 51, 0, 36, 0, 29, 0, 32}, key.PublicKey().Bytes())
+	extensions := withLength(2, []byte{0, 43, 0, 2, 3, 4}, []byte{0, 51}, withLength(2, group, withLength(2, ourShare)))
+	// In the client's hello, the length of the session ID follows 38 bytes.
 	hello := say(serverHello, []byte{3, 3}, zeros, transcript[38:39+transcript[38]], []byte{0x13, 1, 0}, extensions)
 
 	secret := next(Must(hkdf.Extract(sha256.New, zeros, nil)), shared)
@@ -84,6 +84,28 @@ func ServeTLS(conn io.ReadWriter, own Certified, answer func(request []byte) []b
 	}
 	_, err = conn.Write(sealRecord(expand(secret, "s ap traffic", digest(), 32), recordData, answer(request)))
 	return err
+}
+
+// group is the number of X25519MLKEM768.
+var group = []byte{0x11, 0xec}
+
+// exchangeKeys returns the server's key share and the shared secret. seed takes the place of all random numbers.
+func exchangeKeys(clientHello, seed []byte) (ourShare, shared []byte, err error) {
+	const x25519Bytes = 32
+	const shareBytes = mlkem.EncapsulationKeySize768 + x25519Bytes
+	// The client's share follows its group and its length.
+	_, share, found := bytes.Cut(clientHello, binary.BigEndian.AppendUint16(slices.Clone(group), shareBytes))
+	if !found || len(share) < shareBytes {
+		return nil, nil, errors.New("the client offers no key for X25519MLKEM768")
+	}
+	encapsulationKey := Must(mlkem.NewEncapsulationKey768(share[:mlkem.EncapsulationKeySize768]))
+	shared, ciphertext, err := mlkemtest.Encapsulate768(encapsulationKey, seed)
+	if err != nil {
+		return nil, nil, err
+	}
+	key := Must(ecdh.X25519().NewPrivateKey(seed))
+	theirKey := Must(ecdh.X25519().NewPublicKey(share[mlkem.EncapsulationKeySize768:shareBytes]))
+	return slices.Concat(ciphertext, key.PublicKey().Bytes()), slices.Concat(shared, Must(key.ECDH(theirKey))), nil
 }
 
 // withLength joins parts, and writes their length before them in so many bytes.
