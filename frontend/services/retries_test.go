@@ -43,6 +43,8 @@ type sdkWorld struct {
 	config aws.Config
 	// latest is the header of the latest answer.
 	latest http.Header
+	// waits lets clients see x-amz-retry-after, so that they wait before a retry.
+	waits bool
 }
 
 func (s *sdkWorld) Do(r *http.Request) (*http.Response, error) {
@@ -54,7 +56,10 @@ func (s *sdkWorld) Do(r *http.Request) (*http.Response, error) {
 	for name, values := range response.Header {
 		s.latest[http.CanonicalHeaderKey(name)] = values
 	}
-	response.Header = s.latest
+	response.Header = s.latest.Clone()
+	if !s.waits {
+		response.Header.Del("x-amz-retry-after")
+	}
 	return response, nil
 }
 
@@ -159,6 +164,20 @@ func TestSDKsRetryAtTheRateLimitOfEveryAPI(t *testing.T) {
 		requireRetried(s, sqs.NewFromConfig(s.config).ListQueues, &sqs.ListQueuesInput{})
 		requireRetried(s, sns.NewFromConfig(s.config).ListTopics, &sns.ListTopicsInput{})
 		requireRetried(s, sts.NewFromConfig(s.config).GetCallerIdentity, &sts.GetCallerIdentityInput{})
+	})
+}
+
+func TestAnSDKWaitsUntilTheRateLimitAllowsItsRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSDKWorld(t)
+		s.waits = true
+		s.SetRateLimits(rates.New(s.w.Host.Clock, frontendtest.Limits{testAccount: {Rate: 2}}))
+		s.SendCopies("q", "m", 1)
+		began := time.Now()
+		message := &sqs.SendMessageInput{QueueUrl: new("q"), MessageBody: new("m")}
+		_, err := sqs.NewFromConfig(s.config).SendMessage(t.Context(), message)
+		require.NoError(t, err)
+		require.Equal(t, time.Second, time.Since(began))
 	})
 }
 

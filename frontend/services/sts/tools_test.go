@@ -142,7 +142,7 @@ func (d *directly) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer.Result(), nil
 }
 
-// TestAnSDKGoesOnWhenItsSessionEnds sends every ten minutes for two hours. Each session lasts for 15 minutes.
+// TestAnSDKGoesOnWhenItsSessionEnds sends every eight minutes. Each session lasts for 15 minutes, so it serves two sends.
 func TestAnSDKGoesOnWhenItsSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := servicetest.NewRoleWorld(t)
@@ -158,7 +158,7 @@ func TestAnSDKGoesOnWhenItsSessionEnds(t *testing.T) {
 		made, err := queues.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: aws.String("orders")})
 		require.NoError(t, err)
 		for range 12 {
-			time.Sleep(10 * time.Minute)
+			time.Sleep(8 * time.Minute)
 			_, err := queues.SendMessage(t.Context(), &sqs.SendMessageInput{QueueUrl: made.QueueUrl,
 				MessageBody: aws.String("a")})
 			require.NoError(t, err)
