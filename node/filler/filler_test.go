@@ -12,6 +12,6 @@ func TestTextHasItsLengthAndDoesNotShrink(t *testing.T) {
 		text := Text(length)
 		require.Len(t, text, length)
 		require.Regexp(t, `^[\w-]*$`, text)
-		require.GreaterOrEqual(t, len(s2.Encode(nil, []byte(text))), length*99/100)
+		require.GreaterOrEqual(t, len(s2.EncodeSnappy(nil, []byte(text))), length*99/100)
 	}
 }
