@@ -51,7 +51,7 @@ func New(host node.Host, key *Key, pins []Pin) *Network {
 	n := &Network{host: host, key: key.Fingerprint, conns: map[*conn]bool{}}
 	n.config = &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{key.certificate},
-		Rand: host.Random, Time: host.Clock.Now,
+		Time: host.Clock.Now,
 		// Both ends are chasqui. By default, each client would also generate a slow P-384 key for other servers.
 		CurvePreferences: []tls.CurveID{tls.X25519MLKEM768},
 		// Names, dates and issuers are ignored. VerifyConnection, which every handshake calls, checks the key.
