@@ -50,12 +50,12 @@ func (r Resource) Of(h *queue.Holding) int64 {
 // has to visit all queues. It is safe for concurrent use.
 type table struct {
 	mu       sync.Mutex // guards the fields below
-	queues   map[uint64]*holder
+	queues   map[uint64]holder // by value, so that the garbage collector finds no object for each queue
 	accounts map[string]*queueSizes
 	// accountSizes has, for each resource, how much each account holds.
 	accountSizes [resourceCount]*sizeTree
 	// windowed has the queues with a FIFO window.
-	windowed map[uint64]*holder
+	windowed map[uint64]struct{}
 }
 
 // queueSizes has, for each resource, how much each queue of an account holds.
@@ -116,7 +116,7 @@ func (h *holder) held() (held [resourceCount]int64) {
 }
 
 func newTable() *table {
-	return &table{queues: map[uint64]*holder{}, accounts: map[string]*queueSizes{}, windowed: map[uint64]*holder{}}
+	return &table{queues: map[uint64]holder{}, accounts: map[string]*queueSizes{}, windowed: map[uint64]struct{}{}}
 }
 
 // replace replaces the holding of a partition. before is nil if the partition is new, and after is nil if it is gone.
@@ -134,39 +134,40 @@ func (t *table) replace(before, after *queue.Holding) {
 // add adds a partition if sign is 1, and subtracts it if sign is -1. The caller holds mu.
 func (t *table) add(p *queue.Holding, sign int32) {
 	chargedTo := cmp.Or(p.Log, p.Queue)
-	t.change(p.Queue, func(h *holder) {
-		// Some partitions may not know their queue's name, and have "". With max, the order of the calls does not matter.
-		h.account = max(h.account, p.Account)
-		h.name = max(h.name, p.Name)
-		h.chargedTo = chargedTo
-		h.own.add(p, sign)
-	})
-	t.change(chargedTo, func(h *holder) { h.charged.add(p, sign) })
+	h := t.queues[p.Queue]
+	// Some partitions may not know their queue's name, and have "". With max, the order of the calls does not matter.
+	h.account = max(h.account, p.Account)
+	h.name = max(h.name, p.Name)
+	h.chargedTo = chargedTo
+	h.own.add(p, sign)
+	t.put(p.Queue, &h)
+
+	h = t.queues[chargedTo]
+	h.chargedTo = cmp.Or(h.chargedTo, chargedTo)
+	h.charged.add(p, sign)
+	t.put(chargedTo, &h)
 }
 
-// change lets edit change the holder of a queue, and updates the rest of the table. The caller holds mu.
-func (t *table) change(id uint64, edit func(*holder)) {
-	h := t.queues[id]
-	if h == nil {
-		h = &holder{chargedTo: id}
-		t.queues[id] = h
-	}
+// put replaces the holder of a queue, and updates the rest of the table. The caller holds mu.
+func (t *table) put(id uint64, h *holder) {
 	var nothing [resourceCount]int64
-	account, before := h.account, h.held()
-	edit(h)
-	if h.account != account {
-		t.resize(account, before, nothing)
+	old := t.queues[id]
+	before := old.held()
+	if h.account != old.account {
+		t.resize(old.account, before, nothing)
 		before = nothing
 	}
 	t.resize(h.account, before, h.held())
 
 	if h.charged.window > 0 {
-		t.windowed[id] = h
+		t.windowed[id] = struct{}{}
 	} else {
 		delete(t.windowed, id)
 	}
 	if h.own.partitions == 0 && h.charged.partitions == 0 {
 		delete(t.queues, id)
+	} else {
+		t.queues[id] = *h
 	}
 }
 
@@ -202,8 +203,10 @@ func (t *table) largest(r Resource, n int) []queue.Holding {
 func (t *table) largestBy(r Resource, n int, amountsOf func(*holder) *amounts) (found []queue.Holding) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for id, h := range t.queues {
-		holding := h.holding(id, amountsOf(h))
+	var h holder // outside the loop, because it escapes to the heap
+	for id := range t.queues {
+		h = t.queues[id]
+		holding := h.holding(id, amountsOf(&h))
 		if r.Of(&holding) == 0 {
 			continue
 		}
@@ -250,8 +253,8 @@ func (d *division) shareAndPartitions(queueID uint64) (share Share, partitions i
 	}
 	d.table.mu.Lock()
 	defer d.table.mu.Unlock()
-	h := d.table.queues[queueID]
-	if h == nil {
+	h, ok := d.table.queues[queueID]
+	if !ok {
 		return Share{Max: d.accountShare}, 1
 	}
 	h = d.table.queues[h.chargedTo]
@@ -272,10 +275,12 @@ func (d *division) queueShare(account string) int64 {
 func (t *table) grantWindows(shares *division) (granted int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for id, h := range t.windowed {
+	for id := range t.windowed {
+		h := t.queues[id]
 		share := shares.queueShare(h.account)
 		if share != h.windowMax {
-			t.change(id, func(h *holder) { h.windowMax = share })
+			h.windowMax = share
+			t.put(id, &h)
 		}
 		granted += min(h.charged.window, share)
 	}
