@@ -63,11 +63,14 @@ func (c *Catalog) checkCounts() error {
 func (m *resultCache) checkIndexes() error {
 	bytes, detailBytes := 0, 0
 	for _, r := range selfcheck.List(m.byAge.Ascend) {
+		if found, _ := m.byID.Get(resultNumber{id: r.id}); found.number != r.number {
+			return fmt.Errorf("results by request id: result %d is missing or outdated", r.number)
+		}
 		bytes += r.decode().result.size()
 		detailBytes += r.detailSize()
 	}
 	return cmp.Or(
-		checkIndex("results by request id", m.byID, m.byAge, func(*cachedResult) bool { return true }),
+		selfcheck.Same("results by request id", m.byID.Len(), m.byAge.Len()),
 		selfcheck.Same("bytes of results", m.bytes, bytes),
 		selfcheck.Same("bytes of details", m.detailBytes, detailBytes),
 	)

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"bytes"
-	"cmp"
 	"time"
 
 	"github.com/google/btree"
@@ -33,12 +32,18 @@ const (
 
 // resultCache holds the results of commands by request ID, and forgets the oldest first.
 type resultCache struct {
-	byID       *btree.BTreeG[*cachedResult]
-	byAge      *btree.BTreeG[*cachedResult]
+	byID       *btree.BTreeG[resultNumber]
+	byAge      *btree.BTreeG[cachedResult]
 	lastNumber uint64 // of the latest result
 	bytes      int    // the approximate size of all results, without their details
 	// detailBytes is the size of their details. RequestsMax bounds it.
 	detailBytes int
+}
+
+// resultNumber says which cachedResult has a request ID.
+type resultNumber struct {
+	id     RequestID
+	number uint64
 }
 
 // resultRecord is the result of one command.
@@ -69,8 +74,8 @@ func (r *cachedResult) decode() *resultRecord {
 
 func newResultCache() resultCache {
 	return resultCache{
-		byID:  btree.NewG(treeDegree, func(a, b *cachedResult) bool { return bytes.Compare(a.id[:], b.id[:]) < 0 }),
-		byAge: btree.NewG(treeDegree, func(a, b *cachedResult) bool { return cmp.Compare(a.number, b.number) < 0 }),
+		byID:  btree.NewG(treeDegree, func(a, b resultNumber) bool { return bytes.Compare(a.id[:], b.id[:]) < 0 }),
+		byAge: btree.NewG(treeDegree, func(a, b cachedResult) bool { return a.number < b.number }),
 	}
 }
 
@@ -79,10 +84,11 @@ func (c *Catalog) CachedResult(id RequestID) (*Result, bool) { return c.results.
 
 // lookup returns the result of an earlier command with this ID. The zero ID is never cached.
 func (m *resultCache) lookup(id RequestID) (*Result, bool) {
-	r, ok := m.byID.Get(&cachedResult{id: id})
+	found, ok := m.byID.Get(resultNumber{id: id})
 	if !ok {
 		return nil, false
 	}
+	r, _ := m.byAge.Get(cachedResult{number: found.number})
 	return r.decode().result, true
 }
 
@@ -120,11 +126,11 @@ func (m *resultCache) add(record *resultRecord) {
 	result.Detail = ""
 	withoutDetail := *record
 	withoutDetail.result = &result
-	r := &cachedResult{
+	r := cachedResult{
 		id: record.id, number: record.number, appliedMs: record.appliedMs,
 		encoded: msgpack.Encode(&withoutDetail), detail: record.result.Detail, size: result.size(),
 	}
-	m.byID.ReplaceOrInsert(r)
+	m.byID.ReplaceOrInsert(resultNumber{id: r.id, number: r.number})
 	m.byAge.ReplaceOrInsert(r)
 	m.bytes += r.size
 	m.detailBytes += r.detailSize()
@@ -163,7 +169,7 @@ func (m *resultCache) forgetExpired(nowMs int64) {
 
 func (m *resultCache) forgetOldest() {
 	if oldest, ok := m.byAge.DeleteMin(); ok {
-		m.byID.Delete(oldest)
+		m.byID.Delete(resultNumber{id: oldest.id})
 		m.bytes -= oldest.size
 		m.detailBytes -= oldest.detailSize()
 	}

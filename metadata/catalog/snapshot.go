@@ -174,7 +174,7 @@ func (c *Catalog) writeDataFrames(f *frameWriter) {
 	writeTree(f, frameTombstone, c.tombstones)
 	writeTree(f, frameIdentity, c.identities.changes)
 	writeTree(f, frameDataKey, c.dataKeys)
-	c.results.byAge.Ascend(func(r *cachedResult) bool {
+	c.results.byAge.Ascend(func(r cachedResult) bool {
 		f.encodedFrame(frameRequest, r.replicated(c.level))
 		return f.err == nil
 	})
