@@ -142,7 +142,7 @@ func (d *directly) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer.Result(), nil
 }
 
-// TestAnSDKGoesOnWhenItsSessionEnds sends every eight minutes. Each session lasts for 15 minutes, so it serves two sends.
+// TestAnSDKGoesOnWhenItsSessionEnds sends every eight minutes. A session lasts for 15 minutes, and serves two sends.
 func TestAnSDKGoesOnWhenItsSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := servicetest.NewRoleWorld(t)
