@@ -200,7 +200,14 @@ func (r *run) runFinalChecks() {
 			r.Checked[outcome.RuleSchedule]++
 		}
 	}
-	r.Result.JudgeHistory(historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.SearchStops), r.Checked)
+	options := historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.SearchStops)
+	for _, q := range r.Scenario.Workload.Queues {
+		for _, pause := range r.Cluster.RaftPauses {
+			excuse := linearizability.PollExcuse{Name: string(outcome.PausedLeader), Queue: q.Name, Span: pause}
+			options.PollExcuses = append(options.PollExcuses, excuse)
+		}
+	}
+	r.Result.JudgeHistory(options, r.Checked)
 	r.eachWorkload(harness.Workload.Judge)
 	r.Faults.CountEffects()
 	for rule, number := range r.Cluster.Witness.Checked() {

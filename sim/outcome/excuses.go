@@ -29,6 +29,7 @@ const (
 	MovingPartitions ExcuseName = "moving-partitions"
 	StoredGroups     ExcuseName = "stored-groups"
 	LockedGroups     ExcuseName = "locked-groups"
+	PausedLeader     ExcuseName = "paused-leader"
 	StaleAddress     ExcuseName = "stale-address"
 	LateRepair       ExcuseName = "late-repair"
 	MetadataDown     ExcuseName = "metadata-down"
@@ -63,6 +64,7 @@ var excuses = []struct {
 		"and an unlocked message group may be deep in the backlog"},
 	// This one needs a small memory, and the product's warning that the queue's own messages have stopped the search.
 	{LockedGroups, rulePolls, "locked groups have filled the queue's own allowance for a search within a minute"},
+	{PausedLeader, rulePolls, "the simulator has stopped a Raft leader for half a second or more"},
 	{StaleAddress, RuleSendsAgain, "a client has missed a move of the virtual IP"},
 	{LateRepair, RuleSendsAgain, "an operator is still repairing a data directory"},
 	{MetadataDown, RuleSendsAgain, "metadata hosts wait for a peer at their start"},

@@ -11,6 +11,7 @@ import (
 	"net"
 	"time"
 
+	"chasqui/linearizability"
 	"chasqui/sim/disk"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
@@ -49,6 +50,8 @@ type Cluster struct {
 	AppliedLines uint64
 	// SearchStops has, by FIFO queue, the times at which a search for free groups has stopped for its own size.
 	SearchStops map[string][]time.Duration
+	// RaftPauses are the periods in which Scenario.Yields has stopped a leader for at least longRaftPause.
+	RaftPauses []linearizability.Span
 
 	log           func(at time.Duration, host string, p []byte)
 	token         string // with which the founders start

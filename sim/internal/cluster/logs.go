@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
+	"chasqui/linearizability"
 	"chasqui/node/nodetest/panics"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
@@ -54,6 +56,9 @@ func (c *Cluster) observe(m *Member, line string) {
 	if fields["msg"] == "message groups wait behind locked groups" && c.searchHadRoom(fields) {
 		c.SearchStops[fields["queue"]] = append(c.SearchStops[fields["queue"]], c.World.Now())
 	}
+	if fields["msg"] == "raft pauses" {
+		c.noteRaftPause(fields["ms"])
+	}
 	if fields["msg"] == "stops a replica whose state machine has failed" {
 		c.Violate(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.Spec.Name, Excerpt(line)))
 	}
@@ -81,6 +86,21 @@ func (c *Cluster) observe(m *Member, line string) {
 	}
 	if err := c.Witness.Line(m.Spec.Name, line); err != nil {
 		c.World.Fail(err)
+	}
+}
+
+// longRaftPause is half of the time in which a long poll must notice a message. The poll may need two log entries: one
+// to reload the message, and one to receive it.
+const longRaftPause = 500 * time.Millisecond
+
+// noteRaftPause adds a pause of so many milliseconds to RaftPauses, if it is long.
+func (c *Cluster) noteRaftPause(ms string) {
+	pause, err := time.ParseDuration(ms + "ms")
+	if err != nil {
+		c.World.Fail(err)
+	}
+	if now := c.World.Now(); pause >= longRaftPause {
+		c.RaftPauses = append(c.RaftPauses, linearizability.Span{From: int64(now), To: int64(now + pause)})
 	}
 }
 
