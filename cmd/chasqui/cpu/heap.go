@@ -33,7 +33,8 @@ const (
 	quietBytes   = 4 << 20
 	releaseBytes = 8 << 20
 	// Returning memory takes a collection, whose cost grows with the live heap. So a large heap waits until the process
-	// has allocated 1/releaseParts of it, and has been quiet for another quietTime for each liveBytesPerTick.
+	// has allocated 1/releaseParts of it, and has been quiet for another quietTime for each liveBytesPerTick. For each of
+	// these it may also exceed quietBytes once, because its periodic tasks allocate more.
 	releaseParts     = 4
 	liveBytesPerTick = 64 << 20
 )
@@ -89,16 +90,20 @@ func garbagePercent(liveBytes, queues int64) int {
 type releaser struct {
 	atLastTick, atLastRelease int64 // totals of allocated bytes
 	quietTicks                int64 // for how many ticks in a row the process has been quiet
+	excess                    int64 // what it has allocated beyond quietBytes per tick, and not yet made up for
 }
 
 // isDue must be called once per quietTime, with the bytes that the process has allocated since its start.
 func (r *releaser) isDue(allocated, liveBytes int64) bool {
+	extraTicks := liveBytes / liveBytesPerTick
 	r.quietTicks++
-	if allocated-r.atLastTick >= quietBytes {
+	r.excess = max(0, r.excess+allocated-r.atLastTick-quietBytes)
+	if r.excess > extraTicks*quietBytes {
 		r.quietTicks = 0
+		r.excess = 0
 	}
 	r.atLastTick = allocated
-	quiet := r.quietTicks > liveBytes/liveBytesPerTick
+	quiet := r.quietTicks > extraTicks && r.excess == 0
 	if !quiet || allocated-r.atLastRelease < max(releaseBytes, liveBytes/releaseParts) {
 		return false
 	}

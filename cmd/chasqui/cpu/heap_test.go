@@ -46,4 +46,7 @@ func TestOnlyAQuietProcessReturnsItsMemory(t *testing.T) {
 	require.Equal(t, 2, releases(100, 2), "an idle host with many queues")
 	require.Zero(t, releases(1, 200)+releases(6, 0), "a pause between two bursts")
 	require.Equal(t, 1, releases(1, 0))
+	require.Zero(t, releases(100, 5), "a steady load just above quietBytes")
+	require.Zero(t, releases(1, 200))
+	require.Equal(t, 1, releases(3, 0)+releases(1, 6)+releases(3, 0), "a periodic task does not keep a large heap")
 }
