@@ -200,14 +200,7 @@ func (r *run) runFinalChecks() {
 			r.Checked[outcome.RuleSchedule]++
 		}
 	}
-	options := historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.SearchStops)
-	for _, q := range r.Scenario.Workload.Queues {
-		for _, pause := range r.Cluster.RaftPauses {
-			excuse := linearizability.PollExcuse{Name: string(outcome.PausedLeader), Queue: q.Name, Span: pause}
-			options.PollExcuses = append(options.PollExcuses, excuse)
-		}
-	}
-	r.Result.JudgeHistory(options, r.Checked)
+	r.Result.JudgeHistory(r.historyOptions(r.Clients.Drained()), r.Checked)
 	r.eachWorkload(harness.Workload.Judge)
 	r.Faults.CountEffects()
 	for rule, number := range r.Cluster.Witness.Checked() {
@@ -215,6 +208,18 @@ func (r *run) runFinalChecks() {
 	}
 	r.countChecks()
 	res.Count(r.Injected, r.Effective, r.Checked)
+}
+
+// historyOptions returns the options for the linearizability checks of the run so far.
+func (r *run) historyOptions(drained bool) linearizability.Options {
+	options := historyOptions(r.Scenario, drained, r.Cluster.SearchStops)
+	for _, q := range r.Scenario.Workload.Queues {
+		for _, pause := range r.Cluster.RaftPauses {
+			excuse := linearizability.PollExcuse{Name: string(outcome.PausedLeader), Queue: q.Name, Span: pause}
+			options.PollExcuses = append(options.PollExcuses, excuse)
+		}
+	}
+	return options
 }
 
 // historyOptions returns the options for the linearizability checks. drained says that the clients have emptied the

@@ -58,8 +58,8 @@ func (r *run) watchHistory() {
 	if !r.options.failFast {
 		return
 	}
-	options := historyOptions(r.Scenario, false, nil)
 	check := func() {
+		options := r.historyOptions(false)
 		history := r.PeekHistory()
 		assumeRetries(history, r.World.Now())
 		if len(linearizability.Check(history, options).Violations) > 0 {
