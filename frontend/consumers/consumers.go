@@ -266,38 +266,52 @@ func (t *Table) Reports() (reports []backend.ConsumersReport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.host.Clock.Now()
-	slots, deliveries := map[uint16][]*Consumer{}, t.deliveriesAt(now)
+	slots, deliveries := map[uint16][]candidate{}, t.deliveriesAt(now)
 	for slot := range deliveries {
 		slots[slot] = nil
 	}
 	for _, c := range t.known {
-		if now.UnixMilli()-c.lastMs.Load() > keep.Milliseconds() {
+		lastMs := c.lastMs.Load()
+		if now.UnixMilli()-lastMs > keep.Milliseconds() {
 			t.drop(c)
 			continue
 		}
 		slot := uint16(c.slot.Load())
-		slots[slot] = append(slots[slot], c)
+		slots[slot] = append(slots[slot], candidate{consumer: c, lastMs: lastMs})
 	}
 	for _, slot := range slices.Sorted(maps.Keys(slots)) {
-		found := slices.Grow([]backend.Consumer(nil), len(slots[slot])+len(deliveries[slot]))
-		for _, c := range slots[slot] {
-			found = append(found, c.at(now))
+		candidates := slots[slot]
+		slices.SortFunc(candidates, compareCandidates)
+		candidates = candidates[:min(len(candidates), backend.ConsumersMax)]
+		found := slices.Grow([]backend.Consumer(nil), len(candidates)+len(deliveries[slot]))
+		for _, c := range candidates {
+			found = append(found, c.consumer.at(now))
 		}
-		slices.SortFunc(found, func(a, b backend.Consumer) int {
-			switch {
-			case a.Sends == b.Sends:
-			case b.Sends: // consumers first: without them, a queue would seem to have none
-				return -1
-			default:
-				return 1
-			}
-			return cmp.Or(cmp.Compare(b.LastMs, a.LastMs), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Key, b.Key),
-				cmp.Compare(a.Address, b.Address))
-		})
-		reports = append(reports, backend.ConsumersReport{Slot: slot, Frontend: t.host.Name,
-			Found: append(found[:min(len(found), backend.ConsumersMax)], deliveries[slot]...)})
+		found = append(found, deliveries[slot]...)
+		reports = append(reports, backend.ConsumersReport{Slot: slot, Frontend: t.host.Name, Found: found})
 	}
 	return reports
+}
+
+// candidate is a consumer that a report may include. lastMs is a copy, which does not change during a sort.
+type candidate struct {
+	consumer *Consumer
+	lastMs   int64
+}
+
+// compareCandidates puts those first that a full report should keep. Receivers come before senders, because without
+// them a queue would seem to have none. Then the most recently active ones come first.
+func compareCandidates(x, y candidate) int {
+	a, b := x.consumer, y.consumer
+	switch {
+	case a.Sends && !b.Sends:
+		return 1
+	case b.Sends && !a.Sends:
+		return -1
+	case x.lastMs != y.lastMs:
+		return cmp.Compare(y.lastMs, x.lastMs)
+	}
+	return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Address, b.Address))
 }
 
 // at describes the consumer at a time. Table.mu is held.
