@@ -62,14 +62,20 @@ func IsFromBrowser(r *http.Request) bool {
 	if has("Origin") || has("Sec-Fetch-Site") {
 		return true
 	}
-	agent := r.UserAgent()
-	if strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell/") {
+	if namesBrowser(r.UserAgent()) {
 		return true
 	}
 	// After DNS rebinding, some browsers let the page replace User-Agent. But it cannot remove Origin from a POST, or
 	// Accept-Language from a GET. Node's fetch sends Accept-Language too, and differs by a header that no page can set.
 	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	return isRead && has("Accept-Language") && !has("Sec-Fetch-Mode")
+}
+
+// namesBrowser reports whether a User-Agent is that of a browser. Other clients may begin theirs with Mozilla too. Most
+// then call themselves compatible, as Celery does, which among browsers only Internet Explorer did.
+func namesBrowser(agent string) bool {
+	isCompatible := strings.Contains(agent, "(compatible;") && !strings.Contains(agent, "MSIE")
+	return strings.HasPrefix(agent, "Mozilla/") && !isCompatible && !strings.Contains(agent, "PowerShell/")
 }
 
 // MayBeForeign reports whether a request is from a browser that does not say that the user, or a page of the server's

@@ -18,6 +18,7 @@ func TestOnlyBrowsersMayActForForeignPages(t *testing.T) {
 		"curl":       {[]string{"User-Agent", "curl/8.5.0", "Accept", "*/*"}, false, false},
 		"kubelet":    {[]string{"User-Agent", "kube-probe/1.30"}, false, false},
 		"PowerShell": {[]string{"User-Agent", "Mozilla/5.0 (Windows NT 10.0) WindowsPowerShell/5.1"}, false, false},
+		"Celery":     {[]string{"User-Agent", "Mozilla/5.0 (compatible; pycurl)"}, false, false},
 		"Node":       {[]string{"User-Agent", "node", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"}, false, false},
 
 		"typed in":   {[]string{"User-Agent", chrome, "Sec-Fetch-Site", "none"}, true, false},
@@ -27,6 +28,8 @@ func TestOnlyBrowsersMayActForForeignPages(t *testing.T) {
 		"image":     {[]string{"User-Agent", chrome}, true, true},
 		"form":      {[]string{"Origin", "null"}, true, true},
 		"prefetch":  {[]string{"Sec-Fetch-Site", "none", "Sec-Purpose", "prefetch"}, true, true},
+		"Explorer":  {[]string{"User-Agent", "Mozilla/5.0 (compatible; MSIE 10.0; Windows NT 6.2)"}, true, true},
+		"as Celery": {[]string{"User-Agent", "Mozilla/5.0 (compatible; pycurl)", "Accept-Language", "en"}, true, true},
 		"disguised": {[]string{"User-Agent", "curl/8.5.0", "Accept-Language", ""}, true, true},
 	} {
 		r := httptest.NewRequest(http.MethodGet, "http://10.0.0.5:9324/", nil)
