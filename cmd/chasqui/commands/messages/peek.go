@@ -23,7 +23,7 @@ type peekCommand struct {
 	Queue  string     `arg:"" help:"Name or URL of the queue." complete:"queue"`
 	Count  int        `help:"Number of messages to show, up to 1000." short:"n" env:"CHASQUI_COUNT" default:"10"`
 	Grep   string     `help:"Show only messages that contain this text in their body or an attribute, ignoring case. NAME=VALUE matches a JSON field, and a message ID finds its message." placeholder:"TEXT"`
-	Read   *int       `help:"Stop after --grep has searched at least this many messages. Default: search the whole queue." placeholder:"N"`
+	Read   *int       `help:"Stop after --grep has searched at least this many messages. Default: the whole queue, or 20,000 after a message ID has found its message." placeholder:"N"`
 	Newest bool       `help:"Show the newest messages first."`
 	Since  cli.Moment `help:"Show only messages that were sent since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
 	Until  cli.Moment `help:"Show only messages that were sent before this time." placeholder:"TIME"`
@@ -54,8 +54,13 @@ Examples:
     chasqui msg peek orders --metadata 10.0.0.1:9351 --control 10.0.0.3:9341 --pins /etc/chasqui/pins --host-key ~/.chasqui/key`
 }
 
-// peekMax is the largest number of messages that a peek shows.
-const peekMax = 1000
+const (
+	// peekMax is the largest number of messages that a peek shows.
+	peekMax = 1000
+	// mentionsExaminedMax is the default of --read once a message has been found by its ID. The search for other messages
+	// that mention the ID must decrypt each one, and so is ten times slower.
+	mentionsExaminedMax = 20_000
+)
 
 // Run looks at messages.
 func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) error {
@@ -121,6 +126,9 @@ func (c *peekCommand) find(ctx context.Context, s *search, filter peek.Filter) (
 	found, sum, err := s.collect(ctx, peek.Scan{Filter: byID, Newest: c.Newest}, c.Count)
 	if err != nil || len(found) == c.Count {
 		return found, sum, err
+	}
+	if len(found) > 0 && s.examinedMax == 0 {
+		s.examinedMax = mentionsExaminedMax
 	}
 	byText, sum, err := s.collect(ctx, peek.Scan{Filter: filter, Newest: c.Newest}, c.Count)
 	if len(found) > 0 {

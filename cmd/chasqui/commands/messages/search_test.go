@@ -167,6 +167,25 @@ func TestAPeekShowsAllMessagesWithAnID(t *testing.T) {
 	require.Equal(t, q.messages, found)
 }
 
+// endlessQueue finds a message by its ID at once, and never ends a search for text.
+type endlessQueue struct{}
+
+func (endlessQueue) Scan(_ context.Context, request *peek.Scan) (*peek.Page, error) {
+	if len(request.IDs) > 0 {
+		return &peek.Page{Messages: []peek.Message{{ID: request.IDs[0]}}, Done: true}, nil
+	}
+	return &peek.Page{Examined: 1000}, nil
+}
+
+func TestAPeekDoesNotSearchALongQueueAgainAfterItHasFoundAnID(t *testing.T) {
+	filter := peek.Filter{Text: "0b2f5c1e-6f0c-4f0e-9a53-0d1c7c1f6a11"}
+	found, sum, err := (&peekCommand{Count: 10}).find(t.Context(), &search{queue: endlessQueue{}}, filter)
+	require.NoError(t, err)
+	require.Len(t, found, 1)
+	require.Equal(t, mentionsExaminedMax, sum.Examined)
+	require.False(t, sum.Done, "the command says that it has not searched everything")
+}
+
 func TestAComparisonSaysWhatItHasNotSeen(t *testing.T) {
 	comparison := &fields.Comparison{Dead: comparedMessages, Traits: make([]fields.Trait, 1)}
 	const want = "the latest 500 dead letters; you may not read the messages to compare them with. They have in common:"
