@@ -223,4 +223,9 @@ func (v *visitor) useMessages() {
 		v.use(way[0], way[1], "", "(.* sent back|The redrive has started)")
 		v.shows("dlq ls letters", `2 +0\n`)
 	}
+
+	v.leaveDeadLetters()
+	drill.MustRun(v.T, "msg receive dead-letters --visibility 5m")
+	v.do("openDialog('dead-letters/%s/dead-letters', 'Redrive all…')", drill.Account)
+	require.Contains(v, v.do("one('dialog').innerText"), "will be moved, and 1 in flight will stay")
 }

@@ -6,7 +6,7 @@ import { originsOf, redrive } from './queuedialogs.js';
 import { scan, gaps } from './scan.js';
 import { openForm } from './dialog.js';
 import { total, running, stageOf, progress, isQueue, targetField, wayBack, summary, sendBack, remove, TRACKED_MAX } from './deadletters.js';
-import { mayRedrive, mayRemove } from './permissions.js';
+import { getsDeadLetters, mayRedrive, mayRemove } from './permissions.js';
 
 // What was sent back last from each queue, so that its page can say what became of that.
 const returns = new Map();
@@ -69,7 +69,7 @@ export function deadLetterPage(view, account, name) {
       const messages = sample?.messages ?? [], groups = grouped(messages, by);
       const selected = () => messages.filter((m) => chosen.has(m.id)).reverse(); // the oldest first
       return html`${up}<div class="head"><h1>${name}</h1><span class="buttons">
-          ${total(queue) && !running(queue) && mayRedrive(queue) ? html`<button class="main" @click=${() => all(queue)}>Redrive all…</button>` : ''}
+          ${total(queue) && !running(queue) && getsDeadLetters(queue) && mayRedrive(queue) ? html`<button class="main" @click=${() => all(queue)}>Redrive all…</button>` : ''}
           ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => sendBack(queue, selected(), back)}>Send back selected${chosen.size ? ` (${chosen.size})` : ''}…</button>` : ''}
           ${mayRemove(queue) ? html`<button disabled=${!chosen.size} @click=${() => remove(queue, selected(), look)}>Delete selected…</button>` : ''}
           <button @click=${look}>Refresh</button></span></div>
@@ -138,12 +138,13 @@ function outcome({ account, task }, sent) {
     if (task.started !== sent.redrive.started) return ''; // somebody has started another one
     sent.count = task.moved;
   }
-  const { deleted, dead, deadAt } = sent.fate, all = sent.ids.length, one = sent.count === 1;
+  const { deleted, dead, deadAt } = sent.fate, one = sent.count === 1;
+  const all = Math.min(sent.ids.length, sent.count); // a redrive leaves the tracked messages that are in flight
   const which = sent.count > all ? `the ${all} that this page tracks` : count(all);
   const so = !all ? '' : dead ? html`<b class="wrong">${one ? `It was dead-lettered again at ${moment(deadAt)}.` : `${count(dead)} of ${which} were dead-lettered again, the first at ${moment(deadAt)}.`}</b>`
     : deleted === all ? (one ? 'A consumer has processed it.' : `Consumers have processed ${sent.count > all ? which : 'them'}.`)
       : one ? 'No consumer has processed it yet.' : `${count(deleted)} of ${which} processed so far.`;
-  return html`<p class="outcome" role="status">${one && all ? html`<a href=${`/console/queues/${account}/${sent.to}/${sent.ids[0]}`}>1 message</a>` : many(sent.count, 'message')} sent back to ${sent.to}${sent.others ? ' and others' : ''} at ${moment(sent.at)}${sent.change ? ` with ${sent.change}` : ''}. ${so}</p>`;
+  return html`<p class="outcome" role="status">${one && sent.ids.length === 1 ? html`<a href=${`/console/queues/${account}/${sent.to}/${sent.ids[0]}`}>1 message</a>` : many(sent.count, 'message')} sent back to ${sent.to}${sent.others ? ' and others' : ''} at ${moment(sent.at)}${sent.change ? ` with ${sent.change}` : ''}. ${so}</p>`;
 }
 
 let latest = ''; // value that the user has given, for the others after a first one
@@ -153,6 +154,7 @@ async function change(queue, trait, { common: { dead }, more }, done) {
   const origins = await originsOf(queue);
   openForm({
     title: trait.missing ? `Add ${called(trait.name)}` : `Change ${called(trait.name)}`, submit: 'Send back',
+    stops: true,
     fields: () => html`<p>${count(trait.dead)} of ${more ? 'the latest ' : ''}${many(dead, 'message')} have ${told(trait)}.</p>
       <p><label>New value <input name="value" required autofocus .value=${latest} spellcheck="false" autocomplete="off"></label></p>
       ${targetField(origins)}

@@ -88,6 +88,7 @@ export async function sendBack(queue, messages, done) {
     fields: () => html`${targetField(whose, whose.length === 1 && isQueue(whose[0]) ? whose[0] : '')}
       ${editable ? html`<p><label>Message <textarea name="body" rows="9" spellcheck="false" .value=${whole.body}></textarea></label></p>
         <p class="soft">If you edit it, it is sent as a new message, then deleted here. If that is interrupted, it may end up in both queues.</p>` : ''}`,
+    stops: true,
     async run({ to, body }, report) {
       if (editable && (copy.id || edited(whole.body, body) !== whole.body)) {
         done(await sendEdited(queue, { ...whole, body: edited(whole.body, body) }, to.trim() || whose[0], copy));
@@ -131,6 +132,7 @@ export function remove(queue, messages, done) {
   openForm({
     title: `Delete ${many(messages.length, 'message')}?`, submit: `Delete ${messages.length === 1 ? 'it' : 'them'}`, danger: true,
     fields: () => html`<p>This cannot be undone.</p>`,
+    stops: true,
     async run(_, report) {
       const way = taker(queue, { action: 'delete' }), asked = left;
       try {

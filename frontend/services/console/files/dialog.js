@@ -8,10 +8,11 @@ import { html, render } from './page/template.js';
 //
 // The user may close the dialog earlier. report returns false from then on, and run goes on unless it looks at that. The promise that
 // openForm returns is kept when the dialog is closed.
-export function openForm({ title, fields, submit, danger = false, wide = false, ready = () => true, run }) {
+export function openForm({ title, fields, submit, danger = false, wide = false, stops = false, ready = () => true, run }) {
   const dialog = document.body.appendChild(document.createElement('dialog'));
   dialog.classList.toggle('wide', wide);
   dialog.setAttribute('aria-labelledby', 'dialog-title');
+  const busyLabel = stops ? 'Stop' : 'Close'; // stops says that run ends early if the dialog is closed
   let busy = '', wrong = '';
   const valuesOf = () => Object.fromEntries(new FormData(dialog.querySelector('form')));
   const report = (text) => {
@@ -40,7 +41,7 @@ export function openForm({ title, fields, submit, danger = false, wide = false, 
       <h2 id="dialog-title">${title}</h2>
       ${fields(draw)}
       <p class="wrong" role="alert">${wrong}</p>
-      <p class="buttons"><button type="button" @click=${() => dialog.close()}>${busy ? 'Close' : 'Cancel'}</button>
+      <p class="buttons"><button type="button" @click=${() => dialog.close()}>${busy ? busyLabel : 'Cancel'}</button>
         <button class=${danger ? 'danger' : 'main'} disabled=${Boolean(busy) || !ready(dialog.querySelector('form') ? valuesOf() : {})}>${busy || submit}</button></p>
     </form>`);
   };

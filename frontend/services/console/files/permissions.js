@@ -15,3 +15,7 @@ export const may = (queue, ...actions) => mayChange() && !actions.some((action) 
 
 export const mayRemove = (queue) => may(queue, 'ReceiveMessage', 'DeleteMessage');
 export const mayRedrive = (queue) => mayRemove(queue) && may(queue, 'StartMessageMoveTask');
+
+// Only a queue that gets dead letters can be redriven.
+export const getsDeadLetters = ({ sources, flow }) => sources.length > 0
+  || flow.in?.some((edge) => edge.kind === 'dead letters of topic');

@@ -7,7 +7,7 @@ import { tile, messageLink, pace, problemList, readByGroups } from './overview.j
 import { flowPicture } from './flow.js';
 import { allSettings, policySection } from './settings.js';
 import { isLog, sendMessage, isPaused, pauseQueue, purgeQueue, deleteQueue, editQueue, editTags, redrive } from './queuedialogs.js';
-import { may, mayRedrive } from './permissions.js';
+import { getsDeadLetters, may, mayRedrive } from './permissions.js';
 
 export function queuePage(view, account, name) {
   const address = new URLSearchParams({ account, name });
@@ -52,9 +52,6 @@ export function queuePage(view, account, name) {
     },
   };
 }
-
-const getsDeadLetters = ({ sources, flow }) => sources.length > 0
-  || flow.in?.some((edge) => edge.kind === 'dead letters of topic');
 
 // caps says how much the queue and its account may store.
 const caps = ({ ChasquiStoredBytesCap: own, ChasquiAccountStoredBytes: stored, ChasquiAccountStoredBytesCap: all }) => [

@@ -247,7 +247,7 @@ export async function redrive(view, queue, started = () => {}) {
   const [origins, paused] = await Promise.all([originsOf(queue), pauseNote(queue, '')]);
   openForm({
     title: `Redrive the messages in ${queue.name}?`, submit: 'Start', wide: true,
-    fields: () => html`<p>${many(total(queue), 'message')} will be moved.
+    fields: () => html`<p>${many(total(queue) - queue.inFlight, 'message')} will be moved${queue.inFlight ? `, and ${queue.inFlight} in flight will stay` : ''}.
       Each returns to its source${origins.length ? ` (${origins.join(', ')})` : ''}, unless you name another queue.</p>
       ${paused ? html`<p class="trouble">${paused}</p>` : ''}
       ${field('to', 'Destination queue', { hint: origins.length > 1 ? `Optional. It gets the messages from all sources: ${origins.join(', ')}.` : 'Optional.' })}
