@@ -49,7 +49,7 @@ func (r Resource) Of(h *queue.Holding) int64 {
 // table says how much each queue of a host holds. It is updated whenever a replica reports a partition, so that no plan
 // has to visit all queues. It is safe for concurrent use.
 type table struct {
-	mu       sync.Mutex // guards the fields below
+	mu       sync.Mutex        // guards the fields below
 	queues   map[uint64]holder // by value, so that the garbage collector finds no object for each queue
 	accounts map[string]*queueSizes
 	// accountSizes has, for each resource, how much each account holds.
