@@ -47,7 +47,7 @@ func TestBodiesAreCompressedUnlessTheQueueHasItsOwnKey(t *testing.T) {
 			sent := s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": body})
 			stored := w.lastSend()
 			require.Equal(t, test.want, stored.Compressed)
-			require.Equal(t, test.want, len(stored.Body) < len(body)/10)
+			require.Equal(t, test.want, len(stored.Body) < len(body)/100)
 			require.EqualValues(t, len(body), stored.SizeBytes)
 			require.GreaterOrEqual(t, stored.CountedSize(), len(body))
 

@@ -8,8 +8,7 @@ import (
 )
 
 // A body is sent to three hosts and written twice on each, and nothing can compress it once it is encrypted. So the
-// frontend compresses it first, as a Snappy block. The library's own format S2 is deprecated, and no smaller or faster
-// for JSON bodies.
+// frontend compresses it first, as an S2 block.
 //
 // The length of a ciphertext then depends on the content. Someone who can add text to a body that has a secret, and who
 // sees these lengths, can guess the secret. So each body is compressed alone, without its attributes, and never in a
@@ -36,7 +35,8 @@ func compress(body []byte, seal func(compressed []byte) []byte) []byte {
 	buffer := compressBuffers.Get().(*[]byte)
 	defer compressBuffers.Put(buffer)
 	*buffer = slices.Grow((*buffer)[:0], s2.MaxEncodedLen(len(body)))
-	compressed := s2.EncodeSnappy(*buffer, body)
+	//lint:ignore SA1019 S2 is a stored format, and the Snappy encoder shrinks no body below a twentieth
+	compressed := s2.Encode(*buffer, body)
 	if len(compressed) > len(body)-len(body)/savedPartsMax {
 		return nil
 	}

@@ -12,6 +12,7 @@ func TestTextHasItsLengthAndDoesNotShrink(t *testing.T) {
 		text := Text(length)
 		require.Len(t, text, length)
 		require.Regexp(t, `^[\w-]*$`, text)
-		require.GreaterOrEqual(t, len(s2.EncodeSnappy(nil, []byte(text))), length*99/100)
+		//lint:ignore SA1019 frontends compress with this function
+		require.GreaterOrEqual(t, len(s2.Encode(nil, []byte(text))), length*99/100)
 	}
 }
