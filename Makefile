@@ -29,7 +29,7 @@ GO_BUILD := go build $(if $(SHARED_FLAGS),-ldflags=-w)
 UNOPTIMIZED := -N -l -dwarf=false
 
 .DEFAULT_GOAL := help
-.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare footprint growth sim-build sim bugs reach choices review reference docs tour bench-sim chaos-build chaos judge boards integrations consumers install image bin/image/chasqui module release packages release-check lessons playground queues kinds peers backlogs recovery bin/peers bin/bench bin/sim
+.PHONY: help goflags durations build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare footprint growth sim-build sim bugs reach choices review reference docs tour bench-sim chaos-build chaos judge boards integrations consumers install image bin/image/chasqui module release packages release-check lessons playground queues kinds features peers backlogs recovery bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -281,6 +281,9 @@ queues: build bin/bench ## benchmark a cluster with a million queues, some of th
 
 kinds: build bin/bench ## compare queues with and without a leader while hosts are killed
 	bin/bench kinds
+
+features: build bin/bench ## compare FIFO queues, topics, pushes, backups and other features with plain queues: ONLY="push|scan"
+	bin/bench features --only "$(ONLY)"
 
 growth: build sim-build bin/bench ## measure how throughput scales with the number of backend hosts, and the cost per message
 	bin/sim growth

@@ -8,6 +8,7 @@
 //	bin/bench bin/chasqui "GOMAXPROCS=1 bin/chasqui"            compare any two commands
 //	make peers ONLY=light STEADY=10s                            latency at a steady 100 batches per second
 //	make peers ROUND_TRIP=5ms                                   delay packets between hosts, on Linux
+//	make features ONLY="FIFO|push"                              compare features with a plain send, drain or file copy
 //	TMPDIR=/dev/shm bin/bench --only "one client"               a single send on an idle cluster, without a disk
 //	go test ./frontend -run - -bench 'SignedSend|Webhook'       the frontend's CPU time for one request
 //

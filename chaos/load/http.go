@@ -3,6 +3,7 @@ package load
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 type connection struct {
 	address string
 	signer  sign.Signer
+	tls     *tls.Config // nil for plain HTTP
 	conn    net.Conn
 	reader  *bufio.Reader
 	body    []byte
@@ -71,6 +73,9 @@ func (c *connection) send(action string, request []byte) error {
 		if err != nil {
 			return err
 		}
+		if c.tls != nil {
+			conn = tls.Client(conn, c.tls)
+		}
 		c.conn, c.reader = conn, bufio.NewReaderSize(conn, 64<<10)
 	}
 	if err := c.conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
@@ -83,7 +88,9 @@ func (c *connection) send(action string, request []byte) error {
 	signed := [][2]string{{"host", c.address}, {"x-amz-date", date}, {"x-amz-target", "AmazonSQS." + action}}
 	service, kind := "sqs", "application/x-amz-json-1.0"
 	if bytes.HasPrefix(request, []byte("Action=")) {
-		service, kind, signed = "sns", "application/x-www-form-urlencoded", signed[:2]
+		service, kind, signed = "sns", formType, signed[:2]
+	} else if bytes.HasPrefix(request, []byte(sqsVersion)) {
+		kind, signed = formType, signed[:2]
 	}
 	headers := [][2]string{{"Content-Type", kind},
 		{"Authorization", c.signer.Authorization(service, signed, request, now)}}

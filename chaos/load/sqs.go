@@ -3,6 +3,7 @@ package load
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -20,10 +21,12 @@ type Key struct{ ID, Secret string }
 type SQS struct {
 	Endpoints []string // "host:port"; clients take them in turn
 	Key       Key      // with which requests are signed
+	// TLS is nil for plain HTTP.
+	TLS *tls.Config
 }
 
 func (s SQS) connect(number int) *connection {
-	return &connection{address: s.Endpoints[number%len(s.Endpoints)], signer: sign.Signer{
+	return &connection{address: s.Endpoints[number%len(s.Endpoints)], tls: s.TLS, signer: sign.Signer{
 		ID: s.Key.ID, Secret: s.Key.Secret, Region: "us-east-1",
 	}}
 }

@@ -103,6 +103,17 @@ func (f *footprint) Run() error {
 	return bench.MeasureFootprint(ctx, f.Footprint, f.Commands, os.Stdout, os.Stderr)
 }
 
+type features struct {
+	bench.Features
+}
+
+// Run measures the features.
+func (f *features) Run() error {
+	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer release()
+	return bench.MeasureFeatures(ctx, f.Features, newSDKClient, os.Stdout, os.Stderr)
+}
+
 func main() {
 	var c struct {
 		Run    run    `cmd:"" default:"withargs" help:"Measure one command, or several alternately. This is the default."`
@@ -112,6 +123,7 @@ func main() {
 
 		Backlogs backlogs `cmd:"" help:"Check that backlogs of all shapes spill to disk, and do not affect other queues."`
 		Recovery recovery `cmd:"" help:"Measure the time until three replicas are in sync again after a failure."`
+		Features features `cmd:"" help:"Compare FIFO queues, topics, pushes, backups and other features with plain queues."`
 
 		Footprint footprint `cmd:"" help:"Check the memory use, disk writes and restart time of hosts with default settings."`
 	}
