@@ -98,6 +98,7 @@ func (w *World) Do(ctx context.Context, call backend.Call, slot uint16, command 
 
 func (w *World) Wait(ctx context.Context, slot uint16, id queue.PartitionID, version uint64, _ int,
 	wait time.Duration) (bool, error) {
+	w.Waits.Add(1)
 	until := w.Host.Clock.Now().Add(wait)
 	for {
 		w.Mu.Lock()

@@ -63,6 +63,8 @@ type World struct {
 	SubscriptionsRead atomic.Int64
 	// Lookups counts the requests that look queues up by name.
 	Lookups atomic.Int64
+	// Waits counts the long polls at partitions.
+	Waits atomic.Int64
 	// Mute makes the metadata service leave calls of Refresh without an answer.
 	Mute atomic.Bool
 	// ReadOnly makes the metadata service fail changes of attributes.

@@ -16,7 +16,7 @@
 // Customers choose the URLs, and operators restrict which addresses these may resolve to (targets.go).
 //
 // A poison message must not delay other messages (pace.go, parked.go), and a slow server must not delay other queues
-// (memory.go).
+// (memory.go). A backlog is received and deleted in batches (backlog.go).
 //
 // Read queue.go first, then request.go and lambda.go for the two formats, and feed.go and deadletter.go for
 // subscriptions.

@@ -47,6 +47,8 @@ type queue struct {
 	sealAt   time.Time     // when sealPassword may try again; only run uses it
 	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
 	overdue bool
+	// backlogged says that the last receive got the whole batch that it asked for (backlog.go); only run uses it.
+	backlogged bool
 	// probation counts the receives with messages that still need a rehearsal; only run uses it.
 	probation int
 	// lacksTarget says that the dead-letter queue did not exist at the time lookedUp; only run uses them.
@@ -59,6 +61,7 @@ type queue struct {
 	stopped      bool      // run has ended
 	held         int       // requests that wait in keep
 	isolateUntil time.Time // see isolates
+	deleting     *deletion // the batch that deleteTogether fills, or nil
 	// newlyParked has what tendParked has not seen yet, and parkedMessages counts all parked messages.
 	newlyParked    []parked
 	parkedMessages int
@@ -129,11 +132,13 @@ func (q *queue) step(ctx, lasting context.Context) error {
 			"its server responded with 410 (Gone), so it gets no more messages")
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
+	q.awaitBatch(ctx, record)
 	most, err := q.awaitFree(ctx, record)
 	if err != nil || most == 0 && !q.overdue {
 		return err
 	}
-	if err := q.frontend.Partitions.Await(ctx, record, awaitTime); err != nil || ctx.Err() != nil {
+	polled, err := q.awaitMessages(ctx, record)
+	if err != nil || ctx.Err() != nil {
 		return err
 	}
 	if q.duty.state().standsBy {
@@ -184,6 +189,10 @@ func (q *queue) step(ctx, lasting context.Context) error {
 		return err
 	}
 	q.overdue = q.allOverdue(record, messages)
+	q.noteBacklog(record, len(messages), most)
+	if len(messages) == 0 && !polled { // the backlog has ended
+		return nil
+	}
 	if len(messages) == 0 { // another consumer was faster, or they cannot be decrypted now
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
@@ -472,7 +481,7 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		}
 	}
 	q.retry(ctx, &result, kept, waits)
-	q.delete(ctx, done, until)
+	q.deleteTogether(ctx, done, until)
 }
 
 // attempt sends messages in one request, and separates those that are done from those that are kept.

@@ -1,0 +1,109 @@
+package push
+
+import (
+	"context"
+	"time"
+
+	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
+)
+
+// A queue has one receive in flight at a time, and each receive and each delete is a Raft commit. A fast server would
+// therefore wait for chasqui most of the time, unless these commands carry whole batches.
+
+// gatherTime is how long a receive or a delete waits for further requests to end. It is about the time of a commit, so
+// a slow server loses little.
+const gatherTime = 2 * time.Millisecond
+
+// noteBacklog notes whether a receive has got a whole batch, so that more messages probably wait. Subscribed queues are
+// left out: many of them share a little memory, and their receives get smaller if they compete for it without a pause.
+func (q *queue) noteBacklog(record *catalog.Queue, received, wanted int) {
+	q.backlogged = received == wanted && wanted > 1 && !isFeed(record.Name)
+}
+
+// awaitBatch waits briefly until enough requests may begin for a whole batch of a backlog. Otherwise the next receive
+// would begin with the first response, and ask for a single message.
+func (q *queue) awaitBatch(ctx context.Context, record *catalog.Queue) {
+	if !q.backlogged || inBatches(record) { // then each request has a batch
+		return
+	}
+	timer := q.host.Clock.NewTimer(gatherTime)
+	defer timer.Stop()
+	for {
+		q.mu.Lock()
+		busy := q.pace.busy
+		q.mu.Unlock()
+		if busy == 0 || record.Attributes.PushConcurrency-busy >= batchMax {
+			return
+		}
+		select {
+		case <-q.ended:
+		case <-timer.C():
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitMessages long-polls the queue, unless it probably has a backlog.
+func (q *queue) awaitMessages(ctx context.Context, record *catalog.Queue) (polled bool, err error) {
+	if q.backlogged {
+		q.backlogged = false
+		return false, nil
+	}
+	return true, q.frontend.Partitions.Await(ctx, record, awaitTime)
+}
+
+// deletion is a batch of messages that several requests have delivered. queue.mu guards it while it is queue.deleting.
+type deletion struct {
+	messages []protocol.ReceivedMessage // with nothing but their receipt handles
+	until    time.Time                  // when the last of their visibility timeouts ends
+	complete chan struct{}              // closed if the batch need not wait for more
+}
+
+// deleteTogether is delete for a request that has ended. A single message shares a command with those of the requests
+// that end within gatherTime. The first of these requests sends the command, and keeps its memory until then, so that
+// Close waits for it.
+func (q *queue) deleteTogether(ctx context.Context, messages []protocol.ReceivedMessage, until time.Time) {
+	if len(messages) != 1 {
+		q.delete(ctx, messages, until)
+		return
+	}
+	d, isFirst := q.joinDeletion(messages[0].ReceiptHandle, until)
+	if !isFirst {
+		return
+	}
+	timer := q.host.Clock.NewTimer(gatherTime)
+	select {
+	case <-d.complete:
+	case <-timer.C():
+	}
+	timer.Stop()
+	q.mu.Lock()
+	if q.deleting == d {
+		q.deleting = nil
+	}
+	q.mu.Unlock()
+	q.delete(ctx, d.messages, d.until)
+}
+
+// joinDeletion adds a message to the open batch, or begins one.
+func (q *queue) joinDeletion(handle string, until time.Time) (d *deletion, isFirst bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	isFirst = q.deleting == nil
+	if isFirst {
+		q.deleting = &deletion{complete: make(chan struct{})}
+	}
+	d = q.deleting
+	d.messages = append(d.messages, protocol.ReceivedMessage{ReceiptHandle: handle})
+	if until.After(d.until) {
+		d.until = until
+	}
+	if len(d.messages) == batchMax || q.pace.busy == 0 {
+		q.deleting = nil
+		close(d.complete)
+	}
+	return d, isFirst
+}
