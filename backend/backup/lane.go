@@ -74,7 +74,9 @@ type lane struct {
 
 	number  uint64              // of the latest message
 	inSlot  map[uint16]uint64   // how many messages have gone to queues without a leader, by the slots of these
-	waiting []queue.PendingMove // at most queue.BatchMax, all for one queue and of one origin
+	waiting []queue.PendingMove // the next batch: all for one queue and of one origin
+	// waitingBytes is the size of the messages in waiting.
+	waitingBytes int
 	// leaderlessFault is set when a leaderless queue has not found room. The following ones must not take its numbers.
 	leaderlessFault error
 }
@@ -170,7 +172,7 @@ func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Q
 	if !to.HasLeader() {
 		origin = l.leaderless
 	}
-	if w := l.waiting; len(w) == queue.BatchMax || len(w) > 0 && (w[0].Target != nameOf(to) || w[0].Partition != origin) {
+	if !l.batchTakes(origin, to) {
 		if err := l.flush(ctx); err != nil {
 			return err
 		}
@@ -196,11 +198,31 @@ func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Q
 		m.Moved.Number = l.inSlot[present.Slots[0]]
 	}
 	l.waiting = append(l.waiting, m)
+	l.waitingBytes += m.Moved.CountedSize()
 	return nil
+}
+
+// batchBytesMax is the size at which a batch takes no further message.
+const batchBytesMax = 1 << 20
+
+// batchTakes reports whether the pending batch can take another message of an origin for a queue. The batches of a file
+// are committed one after the other, so their size decides the rate of a restore.
+func (l *lane) batchTakes(origin queue.PartitionID, to *catalog.Queue) bool {
+	if len(l.waiting) == 0 {
+		return true
+	}
+	most := queue.TransferMax
+	if !to.HasLeader() { // no command of a leaderless queue has more
+		most = queue.BatchMax
+	}
+	first := &l.waiting[0]
+	return first.Target == nameOf(to) && first.Partition == origin && len(l.waiting) < most &&
+		l.waitingBytes < batchBytesMax
 }
 
 // flush transfers the pending batch.
 func (l *lane) flush(ctx context.Context) error {
+	l.waitingBytes = 0
 	for len(l.waiting) > 0 {
 		var through uint64
 		err := l.store(ctx, func(ctx context.Context) (err error) {
