@@ -195,10 +195,16 @@ func (m *Message) lacks(field string) bool {
 
 // lacksOwn is lacks without a look into an envelope.
 func (m *Message) lacksOwn(field string) bool {
-	if len(m.values(field)) > 0 {
+	if !isInBody(field) || field == form {
+		return len(m.values(field)) == 0
+	}
+	if !strings.HasPrefix(strings.TrimLeft(m.Body, " \t\r\n"), "{") {
 		return false
 	}
-	return !isInBody(field) || strings.HasPrefix(strings.TrimLeft(m.Body, " \t\r\n"), "{") && isJSON(m.Body)
+	// This walk also says whether the body is JSON. isJSON would walk again, and build the name of every value.
+	found := false
+	valid := walk(m.Body, field, func(name string, _ jsontext.Value, _ int64) { found = found || name == field })
+	return valid && !found
 }
 
 // Filter finds messages.

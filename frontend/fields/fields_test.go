@@ -219,3 +219,15 @@ func TestChange(t *testing.T) {
 	}
 	require.Equal(t, Message{Attributes: map[string]string{"source": "web", "added": "1"}, Group: "h"}, m)
 }
+
+func TestASearchForAMissingFieldSkipsTheOtherValues(t *testing.T) {
+	missing := Condition{Field{Name: "region"}, true}
+	allocations := func(items int) float64 {
+		m := &Message{Body: `{"items":[` + strings.Repeat(`{"sku":"A-1","price":12},`, items) + `{}]}`}
+		return testing.AllocsPerRun(10, func() { require.True(t, m.Meets(missing)) })
+	}
+	require.InDelta(t, allocations(1), allocations(100), 2)
+	for _, body := range []string{`{"items":[{"sku":}]}`, `{"a":1} x`, `{"a":1`, `[{"a":1}]`, `{"a":1,"region":null}`} {
+		require.False(t, (&Message{Body: body}).Meets(missing), body)
+	}
+}
