@@ -148,7 +148,8 @@ func entries(url string, count int, entry func(i int) string) []byte {
 	return append(request, "]}"...)
 }
 
-var handleKey = []byte(`"ReceiptHandle":"`)
+// handleKey lacks the opening quote. bytes.Index is slow if the first byte is frequent, as quotes are in many bodies.
+var handleKey = []byte(`ReceiptHandle":"`)
 
 // Handles finds the receipt handles in an answer to ReceiveMessage. They hold no character that JSON escapes.
 func Handles(body []byte) []string {
