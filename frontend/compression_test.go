@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"encoding/xml"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -56,4 +58,29 @@ func TestBodiesAreCompressedUnlessTheQueueHasItsOwnKey(t *testing.T) {
 			require.Equal(t, sent["MD5OfMessageBody"], received[0]["MD5OfBody"])
 		})
 	}
+}
+
+func TestABodyThatIsStoredAsJSONArrivesUnchangedInEveryProtocol(t *testing.T) {
+	w := newWorld(t)
+	w.Agreed.Store(feature.Compression)
+	s := w.frontend(t)
+	url := s.Create("q")
+	const escaped = `{\"caf\u00e9\":\"some text between the escapes\"}\n`
+	body := strings.Repeat(`{"café":"some text between the escapes"}`+"\n", 1000)
+	send := `{"QueueUrl":"` + url + `","MessageBody":"` + strings.Repeat(escaped, 1000) + `"}`
+	for range 3 {
+		require.Equal(t, http.StatusOK, s.Send("SendMessage", send).Status)
+	}
+
+	require.Equal(t, []string{body}, frontendtest.Bodies(s.Receive(url, "MaxNumberOfMessages", 1)))
+	inJSON := s.Send("ReceiveMessage", `{"QueueUrl":"`+url+`"}`)
+	require.Contains(t, string(inJSON.Body), escaped, "the frontend does not escape the body again")
+
+	form := strings.NewReader("Action=ReceiveMessage&QueueUrl=" + url)
+	inXML := s.Ask(http.MethodPost, "/", form, "Content-Type", "application/x-www-form-urlencoded")
+	var response struct {
+		Body string `xml:"ReceiveMessageResult>Message>Body"`
+	}
+	require.NoError(t, xml.Unmarshal(inXML.Body, &response))
+	require.Equal(t, body, response.Body)
 }

@@ -225,6 +225,9 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 		c.undecodedAction = action
 		return nil, nil, err
 	}
+	if receive, ok := request.(*protocol.ReceiveMessageRequest); ok {
+		receive.AcceptsBodyJSON = true
+	}
 	response, err = s.execute(r.Context(), c, action, request)
 	return action, response, err
 }

@@ -28,7 +28,8 @@ type largeResponses [4093]atomic.Int64
 func (l *largeResponses) markIfLarge(queueID uint64, messages []queue.Message, now time.Time) {
 	bytes := 0
 	for i := range messages {
-		bytes += len(messages[i].Body) + len(messages[i].Attributes)
+		m := &messages[i]
+		bytes += max(len(m.Body)+len(m.Attributes), int(m.SizeBytes)) // the body may be compressed, or kept as JSON
 	}
 	if bytes > smallResponseBytes {
 		l[queueID%uint64(len(l))].Store(now.Add(largeResponseMarkTTL).UnixMilli())

@@ -61,7 +61,7 @@ func (o *messageOpener) open(stored *partitions.Peeked) (m Peeked, err error) {
 	hasKey := o.decrypter == nil || o.decrypter.Accepts(m.DataKey)
 	decrypted := hasKey && m.DataKey == 0 // decrypt would compute a digest, which a search does not need
 	if hasKey && !decrypted {
-		_, decrypted = o.server.decrypt(o.decrypter, o.record, &m.Message)
+		_, decrypted = o.server.decrypt(o.decrypter, o.record, &m.Message, encryption.PlainBody)
 	}
 	if !decrypted {
 		m.Locked = true

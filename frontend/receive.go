@@ -95,7 +95,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 	if err != nil {
 		return nil, err
 	}
-	s.largeResponses.markIfLarge(record.ID, found, receivedAt) // deliver has expanded the bodies
+	s.largeResponses.markIfLarge(record.ID, found, receivedAt)
 	if state.span != nil {
 		s.traceReceived(state, found)
 	}
@@ -211,29 +211,26 @@ func (s *Server) receiveDecryptable(ctx context.Context, state *requestState, re
 	return receiveResult{}, err // the last MissingKeysError
 }
 
-// decrypt decrypts a received message in place, and returns the MD5 digest of its body. ok is false if the message is
+// decrypt decrypts a received message in place, and returns its body with the MD5 digest. ok is false if the message is
 // damaged, or if the decrypter does not have its data key. A DataKey of 0 marks a plaintext message, which is accepted
 // only if the account may still have messages from before encryption was turned on.
-func (s *Server) decrypt(decrypter *encryption.Decrypter, record *catalog.Queue,
-	m *queue.Message) (digest protocol.Digest, ok bool) {
+func (s *Server) decrypt(decrypter *encryption.Decrypter, record *catalog.Queue, m *queue.Message,
+	form encryption.BodyForm) (plain encryption.Message, ok bool) {
 	isPlaintext := m.DataKey == 0
-	if decrypter == nil { // encryption is off
-		return protocol.BodyDigest(m.Body), isPlaintext
+	if decrypter == nil || isPlaintext && decrypter.Accepts(m.DataKey) { // decrypter is nil if encryption is off
+		return encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)}, isPlaintext
 	}
-	if isPlaintext && decrypter.Accepts(m.DataKey) {
-		return protocol.BodyDigest(m.Body), true
-	}
-	plain, err := decrypter.Decrypt(m.DataKey, m.Body)
+	plain, err := decrypter.DecryptAs(form, m.DataKey, m.Body)
 	if err != nil {
 		s.host.Log.Error("a message cannot be decrypted, and was skipped", "queue", record.Name, "seq", m.Seq, "error", err)
 		s.keys.ReportUndecryptable(record, "a message cannot be decrypted: "+err.Error())
-		return protocol.Digest{}, false
+		return encryption.Message{}, false
 	}
 	m.Body = plain.Body
 	m.Attributes = plain.Attributes
 	m.SystemAttributes = plain.SystemAttributes
 	m.DedupID = plain.DeduplicationID
-	return plain.BodyDigest, true
+	return plain, true
 }
 
 // deliver converts a partition's messages to those of the response, with only the requested attributes. It leaves out a
@@ -243,11 +240,15 @@ func (s *Server) deliver(record *catalog.Queue, req *protocol.ReceiveMessageRequ
 	if len(found) == 0 {
 		return nil, nil
 	}
+	form := encryption.PlainBody
+	if req.AcceptsBodyJSON {
+		form = encryption.StoredBody
+	}
 	receipts := newReceiptCodec(record)
 	messages := make([]protocol.ReceivedMessage, 0, len(found))
 	for i := range found {
 		m := &found[i]
-		digest, ok := s.decrypt(decrypter, record, m)
+		plain, ok := s.decrypt(decrypter, record, m, form)
 		if !ok {
 			continue
 		}
@@ -262,8 +263,9 @@ func (s *Server) deliver(record *catalog.Queue, req *protocol.ReceiveMessageRequ
 		}
 		received.MessageID = m.MessageID
 		received.ReceiptHandle = receipts.encode(partitions.Handle{Partition: partition, Handle: m.Handle()})
-		received.Body = m.Body
-		received.BodyDigest = digest
+		received.Body = plain.Body
+		received.BodyJSON = plain.BodyJSON
+		received.BodyDigest = plain.BodyDigest
 		var err error
 		received.SystemAttributes, err = s.systemAttributes(record, req.SystemAttributeNames, m)
 		if err != nil {

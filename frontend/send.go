@@ -239,6 +239,7 @@ func (s *Server) encodeMessage(state *requestState, record *catalog.Queue, encry
 
 	content := encryption.Message{
 		Body:             m.Body,
+		BodyJSON:         m.BodyJSON,
 		BodyDigest:       digest,
 		Attributes:       protocol.EncodeAttributes(protocol.WithoutSchedule(m.Attributes)),
 		SystemAttributes: protocol.EncodeAttributes(system),

@@ -27,8 +27,8 @@ const (
 var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // compress passes the compressed body to seal, which must not keep it, and returns seal's result. It returns nil if the
-// body is not worth compressing.
-func compress(body []byte, seal func(compressed []byte) []byte) []byte {
+// body is not worth compressing. plainBytes is the size that would be stored otherwise.
+func compress(body []byte, plainBytes int, seal func(compressed []byte) []byte) []byte {
 	if len(body) < compressBytesMin || len(body) > expandedBytesMax {
 		return nil
 	}
@@ -37,7 +37,7 @@ func compress(body []byte, seal func(compressed []byte) []byte) []byte {
 	*buffer = slices.Grow((*buffer)[:0], s2.MaxEncodedLen(len(body)))
 	//lint:ignore SA1019 S2 is a stored format, and the Snappy encoder shrinks no body below a twentieth
 	compressed := s2.Encode(*buffer, body)
-	if len(compressed) > len(body)-len(body)/savedPartsMax {
+	if len(compressed) > plainBytes-plainBytes/savedPartsMax {
 		return nil
 	}
 	return seal(compressed)

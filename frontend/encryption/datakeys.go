@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -142,11 +143,31 @@ func (o *Decrypter) Accepts(dataKey uint64) bool { return slices.Contains(o.ids,
 // Decrypt decrypts a message that is encrypted with a data key. It does so in the memory of sealed, which the message
 // then uses.
 func (o *Decrypter) Decrypt(dataKey uint64, sealed []byte) (Message, error) {
+	return o.DecryptAs(PlainBody, dataKey, sealed)
+}
+
+// BodyForm says how a caller wants the body of a message.
+type BodyForm uint8
+
+const (
+	// PlainBody always sets Message.Body.
+	PlainBody BodyForm = iota
+	// StoredBody sets Message.BodyJSON instead, if the body was stored in that form.
+	StoredBody
+)
+
+// DecryptAs is Decrypt with a choice of the body's form.
+func (o *Decrypter) DecryptAs(form BodyForm, dataKey uint64, sealed []byte) (Message, error) {
 	key, ok := o.unwrapped[dataKey]
 	if !ok || !o.Accepts(dataKey) {
 		return Message{}, fmt.Errorf("%w: data key %d", ErrUnavailable, dataKey)
 	}
-	return key.decrypt(sealed)
+	m, err := key.decrypt(sealed)
+	if err == nil && m.BodyJSON != nil && form == PlainBody {
+		m.Body, err = protocol.UnescapeBody(m.BodyJSON)
+		m.BodyJSON = nil
+	}
+	return m, err
 }
 
 // Unlock tries to get data keys that an Decrypter of the queue lacked. It returns true if another Decrypter will have

@@ -28,6 +28,8 @@ import (
 // group and the size stay readable.
 type Message struct {
 	Body []byte
+	// BodyJSON is nil, or the body as a JSON string. If the body is compressed, this form is stored in its place.
+	BodyJSON []byte
 	// BodyDigest is the MD5 of the body. Receivers get it with every message, and need not compute it again.
 	BodyDigest [16]byte
 	// Attributes and SystemAttributes are encoded by package frontend/protocol.
@@ -76,7 +78,13 @@ func (s *Encrypter) DataKey() uint64 { return s.key.id }
 // Encrypt encrypts a message. mayCompress says whether all hosts can read compressed messages.
 func (s *Encrypter) Encrypt(m *Message, mayCompress bool) (sealed []byte, isCompressed bool) {
 	if mayCompress && !s.hasOwnKey {
-		sealed = compress(m.Body, func(body []byte) []byte { return s.key.encrypt(s.random, versionCompressed, m, body) })
+		format := byte(versionCompressed)
+		text := m.Body
+		if m.BodyJSON != nil {
+			format = versionCompressedJSON
+			text = m.BodyJSON
+		}
+		sealed = compress(text, len(m.Body), func(body []byte) []byte { return s.key.encrypt(s.random, format, m, body) })
 	}
 	if sealed != nil {
 		return sealed, true
@@ -159,8 +167,8 @@ type dataKey struct {
 	id     uint64
 	cipher *xaes
 	// aad is authenticated with every message: the version, the id, and the account. So no message can be given to
-	// another account. aadCompressed has versionCompressed instead.
-	aad, aadCompressed []byte
+	// another account. The others have versionCompressed and versionCompressedJSON instead.
+	aad, aadCompressed, aadCompressedJSON []byte
 	// deduplication is the key for the HMACs of deduplication ids, and nonces that for the nonces of secrets.
 	deduplication, nonces []byte
 	prefix                noncePrefix
@@ -194,7 +202,8 @@ func newDataKey(record *catalog.DataKey, key [keyBytes]byte) *dataKey {
 		return append(binary.BigEndian.AppendUint64([]byte{version}, record.ID), record.Account...)
 	}
 	return &dataKey{
-		id: record.ID, cipher: newXAES(key), aad: aadOf(version), aadCompressed: aadOf(versionCompressed),
+		id: record.ID, cipher: newXAES(key), aad: aadOf(version),
+		aadCompressed: aadOf(versionCompressed), aadCompressedJSON: aadOf(versionCompressedJSON),
 		deduplication: hmacOf(key[:], []byte("deduplication ids")), nonces: hmacOf(key[:], []byte("nonces of secrets")),
 	}
 }
@@ -221,10 +230,14 @@ func (k *dataKey) encrypt(random node.Random, format byte, m *Message, body []by
 }
 
 func (k *dataKey) aadFor(format byte) []byte {
-	if format == versionCompressed {
+	switch format {
+	case versionCompressed:
 		return k.aadCompressed
+	case versionCompressedJSON:
+		return k.aadCompressedJSON
+	default:
+		return k.aad
 	}
-	return k.aad
 }
 
 // decrypt decrypts a message in the memory of sealed, which the message then uses.
@@ -233,7 +246,7 @@ func (k *dataKey) decrypt(sealed []byte) (Message, error) {
 		return Message{}, errDamaged
 	}
 	format := sealed[0]
-	if format != version && format != versionCompressed {
+	if format < version || format > versionCompressedJSON {
 		return Message{}, errDamaged
 	}
 	text, err := k.cipher.open(sealed[headBytes:headBytes], sealed, k.aadFor(format))
@@ -241,8 +254,12 @@ func (k *dataKey) decrypt(sealed []byte) (Message, error) {
 		return Message{}, err
 	}
 	m, err := readMessage(text)
-	if err == nil && format == versionCompressed {
+	if err == nil && format != version {
 		m.Body, err = expand(m.Body)
+	}
+	if format == versionCompressedJSON {
+		m.BodyJSON = m.Body
+		m.Body = nil
 	}
 	return m, err
 }
@@ -280,8 +297,9 @@ func (k *dataKey) deduplicationID(queue uint64, id string) string {
 //	version 1 | nonce 24 | ciphertext | tag 16
 const (
 	version = 1
-	// versionCompressed is only for messages. It says that the body is compressed.
-	versionCompressed = 2
+	// The other versions are only for messages. They say that the body is compressed: as it is, or as a JSON string.
+	versionCompressed     = 2
+	versionCompressedJSON = 3
 
 	keyBytes   = 32
 	nonceBytes = 24

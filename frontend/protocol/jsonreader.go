@@ -25,6 +25,8 @@ type jsonReader struct {
 	// lenient is true while a message's content or a batch entry is read. A string with invalid Unicode is then replaced
 	// by invalidText, a placeholder that every later check rejects. So only its entry fails, and not the whole request.
 	lenient bool
+	// original is a copy of buf from before the bodies of its messages were unescaped, or nil (jsonbody.go).
+	original []byte
 }
 
 // fail records an error, unless there is one already. It moves to the end of the buffer, so that nothing more is read.

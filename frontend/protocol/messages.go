@@ -20,7 +20,9 @@ type OutgoingMessage struct {
 	// ID identifies the message within its batch. SendMessage does not use it.
 	ID string
 	// Body is the text of the message. It is valid UTF-8, and points into the buffer of the request.
-	Body             []byte
+	Body []byte
+	// BodyJSON is nil, or Body as the JSON string that the request had, with its quotes (jsonbody.go).
+	BodyJSON         []byte
 	DelaySeconds     Optional[int64]
 	Attributes       []MessageAttribute
 	SystemAttributes []MessageAttribute
@@ -60,7 +62,7 @@ type SendMessageBatchRequest struct {
 
 // outgoingMessage has the parameters that SendMessage and the entries of a SendMessageBatch share.
 var outgoingMessage = parameters[OutgoingMessage]{
-	bodyParam("MessageBody", func(m *OutgoingMessage) *[]byte { return &m.Body }),
+	bodyParam("MessageBody"),
 	intParam("DelaySeconds", func(m *OutgoingMessage) *Optional[int64] { return &m.DelaySeconds }),
 	optionalStringParam("MessageGroupId", func(m *OutgoingMessage) *Optional[string] { return &m.GroupID }),
 	optionalStringParam("MessageDeduplicationId", func(m *OutgoingMessage) *Optional[string] {
@@ -176,6 +178,8 @@ type ReceiveMessageRequest struct {
 	// NoRedrive keeps this receive from moving messages to the dead-letter queue. Only push delivery sets it. Push
 	// delivery instead asks for that move after a delivery has failed, with VisibilityEntry.Failed.
 	NoRedrive bool
+	// AcceptsBodyJSON says that the response will only be encoded in the JSON protocol, so its messages may have BodyJSON.
+	AcceptsBodyJSON bool
 }
 
 var receiveMessage = parameters[ReceiveMessageRequest]{
@@ -201,8 +205,9 @@ var receiveMessage = parameters[ReceiveMessageRequest]{
 type ReceivedMessage struct {
 	MessageID     MessageID
 	ReceiptHandle string
-	Body          []byte
-	BodyDigest    Digest
+	// Either Body is set, or BodyJSON, which is the body as a JSON string.
+	Body, BodyJSON []byte
+	BodyDigest     Digest
 	// SystemAttributes has the system attributes that the request asked for, such as SentTimestamp.
 	SystemAttributes []Pair
 	// Attributes has the message attributes that the request asked for. AttributesDigest covers only these, and is absent
@@ -223,7 +228,8 @@ func (r *ReceiveMessageResponse) SizeHint() int {
 	size := 0
 	for i := range r.Messages {
 		m := &r.Messages[i]
-		size += 512 + len(m.Body) // 512 bytes for the ID, the digests, the receipt handle and the system attributes
+		size += 512 // for the ID, the digests, the receipt handle and the system attributes
+		size += len(m.Body) + len(m.BodyJSON)
 		// Quotes and line feeds are common in bodies, and each needs an extra byte for its JSON escape.
 		size += bytes.Count(m.Body, []byte{'"'}) + bytes.Count(m.Body, []byte{'\n'})
 		for j := range m.Attributes {
@@ -243,7 +249,7 @@ func (r *ReceiveMessageResponse) write(w responseWriter) {
 		m := &r.Messages[i]
 		w.beginItem()
 		w.pairs("Attributes", "Attribute", "Name", m.SystemAttributes)
-		w.bytes("Body", m.Body)
+		writeBody(w, m)
 		w.digest("MD5OfBody", m.BodyDigest)
 		writeOptionalDigest(w, "MD5OfMessageAttributes", m.AttributesDigest)
 		w.messageAttributes(m.Attributes)

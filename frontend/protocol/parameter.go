@@ -104,12 +104,12 @@ func optionalStringParam[T any](name string, field func(*T) *Optional[string]) p
 
 // bodyParam describes a parameter that is the body of a message. It is not copied: the field points into the request's
 // buffer.
-func bodyParam[T any](name string, field func(*T) *[]byte) parameter[T] {
-	return parameter[T]{
+func bodyParam(name string) parameter[OutgoingMessage] {
+	return parameter[OutgoingMessage]{
 		jsonName:  name,
 		queryName: name,
-		readJSON:  func(r *jsonReader, into *T) { r.readLenientBytes(field(into)) },
-		readForm:  func(r *formReader, node *formNode, into *T) { *field(into) = r.lenientText(node) },
+		readJSON:  (*jsonReader).readBody,
+		readForm:  func(r *formReader, node *formNode, into *OutgoingMessage) { into.Body = r.lenientText(node) },
 	}
 }
 

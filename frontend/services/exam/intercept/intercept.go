@@ -228,6 +228,7 @@ func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.
 	if most := &q.MaxNumberOfMessages; most.Value <= receivedMax { // more are refused
 		most.Value = x.exam.Room(x.call(), most.Value)
 	}
+	q.AcceptsBodyJSON = false // the exam reads the bodies
 	response, err := x.next(&q)
 	if answer, ok := response.(*protocol.ReceiveMessageResponse); err != nil || !ok || len(answer.Messages) > 0 ||
 		!waits || x.exam.Held(x.call()) == 0 {
