@@ -48,6 +48,7 @@ func Audit(entries []Applied, h []Operation) Verdict {
 		delivered: map[delivery][]int64{},
 		deleted:   map[string][]int64{},
 		stored:    map[location]storedMessage{},
+		reserved:  map[string][]reservedEvidence{},
 		shared:    newSharedState(),
 	}
 	a.replay(entries, a.parse(entries))
@@ -122,6 +123,9 @@ type audit struct {
 	deleted   map[string][]int64         // the times at which successful deletes of each message ID were applied
 	stored    map[location]storedMessage // which message each sequence number stands for
 	shared    *sharedState               // the part of the model that spans all slots
+
+	reserved  map[string][]reservedEvidence // the reservations of each partition, in order of time
+	locations map[string][]location         // the inverse of stored; nil until wasReserved needs it
 }
 
 // storedMessage is a message in a partition. earlierReceives counts its receives in other queues before it moved here.
@@ -212,6 +216,8 @@ func (a *audit) recordEffects(e *Applied, c *appliedCommand) {
 			key := delivery{m.id, int(m.receiveCount + stored.earlierReceives)}
 			a.delivered[key] = append(a.delivered[key], e.Seen)
 		}
+	case "reserve":
+		a.reserved[c.partition] = append(a.reserved[c.partition], reservedEvidence{c.reserve, e.Seen})
 	case "take": // it also completes the delete of a message on disk
 		for i, chosen := range c.chosen {
 			if chosen.action == takeDelete && i < len(c.handleCodes) && c.handleCodes[i] == "ok" {
@@ -230,7 +236,7 @@ func (a *audit) recordEffects(e *Applied, c *appliedCommand) {
 }
 
 // checkApplied checks that a successful send, receive or delete matches a command that was applied between its Call and
-// its Return.
+// its Return. A receive may instead match a reservation that was valid meanwhile.
 func (a *audit) checkApplied(op *Operation) {
 	if op.Outcome != OK {
 		return
@@ -259,7 +265,7 @@ func (a *audit) checkApplied(op *Operation) {
 				continue
 			}
 			a.countCheck(AppliedAnswer)
-			if !during(a.delivered[delivery{plainID(m.MessageID), m.ReceiveCount}]) {
+			if !during(a.delivered[delivery{plainID(m.MessageID), m.ReceiveCount}]) && !a.wasReserved(op, m) {
 				a.report(AppliedAnswer, []int{op.ID},
 					"a receive returned message %s with receive count %d, but no replica applied that between %s and %s",
 					m.MessageID, m.ReceiveCount, at(op.Call), at(op.Return))

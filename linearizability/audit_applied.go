@@ -48,6 +48,7 @@ type appliedCommand struct {
 	migration appliedMigration // "migrate", "bring"
 	next      appliedNextTime  // "schedule"
 	fetch     appliedFetch     // "fetch"
+	reserve   appliedReserve   // "reserve"
 	gapMs     int64            // "open-gap", "shorten-gap"
 	pause     struct {         // "withhold": a backup pauses moves between queues
 		backup uint64
@@ -60,16 +61,17 @@ type appliedCommand struct {
 	separateSegments bool
 
 	// The output.
-	results           []appliedMsg  // "send", "receive", "fetch": one result for each message
-	handleCodes       []string      // "delete", "visibility", "take": one result code for each message
-	tasks             []appliedTask // "move-task": the list of tasks
-	marked            []appliedMove // "receive", "visibility", "move-task", "take": messages marked to move
-	spilledOrReloaded []uint64      // "fold", "unfold": messages that were spilled to disk, or reloaded
-	evicted           []uint64      // messages whose bodies were moved to disk
-	inlined           []uint64      // messages whose bodies came back into memory
-	givenUp           uint64        // "give-up": how many damaged messages an operator abandoned
-	loaded            *logRange     // "receive", "load": what was loaded from a message log, or nil
-	undecryptable     bool          // "receive": it skipped messages that the receiver cannot decrypt
+	results           []appliedMsg    // "send", "receive", "fetch": one result for each message
+	handleCodes       []string        // "delete", "visibility", "take": one result code for each message
+	tasks             []appliedTask   // "move-task": the list of tasks
+	marked            []appliedMove   // "receive", "visibility", "move-task", "take": messages marked to move
+	spilledOrReloaded []uint64        // "fold", "unfold": messages that were spilled to disk, or reloaded
+	evicted           []uint64        // messages whose bodies were moved to disk
+	inlined           []uint64        // messages whose bodies came back into memory
+	givenUp           uint64          // "give-up": how many damaged messages an operator abandoned
+	loaded            *logRange       // "receive", "load": what was loaded from a message log, or nil
+	undecryptable     bool            // "receive": it skipped messages that the receiver cannot decrypt
+	forfeit           *appliedForfeit // any kind: it has forfeited a reservation, or nil
 }
 
 // logRange is the range [from, to) of indexes in a message log.
@@ -109,6 +111,9 @@ type appliedReceive struct {
 	attempt      string
 	noRedrive    bool // this receive moves no message to the dead-letter queue
 	removes      bool // set by the model: the receive also deleted its messages (at-most-once)
+	// claimed has the messages with which the leader has already responded at claimedAtMs, or is nil.
+	claimed     []uint64
+	claimedAtMs int64
 }
 
 // appliedTransfer stores messages that move here from another queue.

@@ -63,6 +63,7 @@ type naivePartition struct {
 	messages    []*naiveMsg // in order of seq
 	recentSends []naiveSend // for deduplication
 	attempts    []naiveAttempt
+	reservation *naiveReservation // nil if there is none
 
 	lastMoveNumber      uint64            // the number of the latest move to another queue
 	lastMoveByOrigin    map[string]uint64 // for each other partition, the number of the latest move that came from it
@@ -162,6 +163,9 @@ func newNaiveSlot(shared *sharedState) *naiveSlot {
 // apply executes a command at the time atMs, and returns an error if its recorded result is wrong.
 func (s *naiveSlot) apply(atMs int64, c *appliedCommand) error {
 	s.nowMs = max(s.nowMs, atMs)
+	if err := s.forfeit(c); err != nil {
+		return err
+	}
 	if c.session == 0 { // without a session, a retry is not recognized
 		return s.execute(c)
 	}
@@ -173,6 +177,9 @@ func (s *naiveSlot) apply(atMs int64, c *appliedCommand) error {
 	session.lastMs = s.nowMs
 	session.lowWater = max(session.lowWater, c.lowWater)
 	if c.sessionSeq < session.lowWater {
+		if c.receive.claimed != nil { // the leader has responded, so the receive must take effect
+			return s.execute(c)
+		}
 		return want(c.code, "stale-session")
 	}
 	if first := session.results[c.sessionSeq]; first != nil {
@@ -347,6 +354,8 @@ func (s *naiveSlot) executeOn(p *naivePartition, c *appliedCommand) error {
 	// The leader's own maintenance commands do not depend on the version of the settings.
 	case c.kind == "expire" || c.kind == "divide":
 		return want(c.code, "ok")
+	case c.kind == "reserve":
+		return p.reserve(c)
 	case c.kind == "split":
 		return s.splitOnDisk(p, c)
 	case c.kind == "fold" || c.kind == "unfold" || c.kind == "evict" || c.kind == "inline":
@@ -392,6 +401,9 @@ func (s *naiveSlot) executeRequest(p *naivePartition, c *appliedCommand) error {
 	case "send":
 		return p.send(p.timeMs, c)
 	case "receive":
+		if c.receive.claimed != nil {
+			return p.claim(c)
+		}
 		loadErr := c.loadFromLog(p, p.timeMs)
 		receiveErr := s.receive(p, c)
 		return cmp.Or(loadErr, receiveErr)

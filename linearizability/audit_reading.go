@@ -134,6 +134,12 @@ func (c *appliedCommand) readRequiredInput(r *appliedReader, entries [][]string)
 		rest := r.scanPrefix(first, "max", &c.receive.max, "visibilityMs", &c.receive.visibilityMs,
 			"attempt", &c.receive.attempt)
 		r.requireEnd(r.scanOptional(rest, "spares", &c.receive.noRedrive))
+		if len(entries) > 1 {
+			r.scanAll(entries[1], "claimedAtMs", &c.receive.claimedAtMs, "seqs", &c.receive.claimed)
+		}
+	case "reserve":
+		r.scanAll(first, "step", &c.reserve.step, "from", &c.reserve.from, "count", &c.reserve.count,
+			"visibilityMs", &c.reserve.visibilityMs)
 	case "transfer":
 		r.scanAll(first, "origin", &c.transfer.origin)
 		c.transfer.origin = strings.Replace(c.transfer.origin, ".", "/", 1) // the log has "queue.partition"
@@ -240,6 +246,10 @@ func (c *appliedCommand) readOutput(r *appliedReader, entry []string) {
 		r.scanAll(entry[1:], "seq", &seq)
 		c.inlined = append(c.inlined, seq)
 		return
+	case "forfeit":
+		c.forfeit = &appliedForfeit{}
+		r.scanAll(entry[1:], "visibleAtMs", &c.forfeit.visibleAtMs, "seqs", &c.forfeit.seqs)
+		return
 	case "locked": // messages were skipped because the receiver cannot decrypt them
 		c.undecryptable = true
 		return
@@ -322,6 +332,10 @@ func (r *appliedReader) scanPrefix(entry []string, fields ...any) (rest []string
 				r.fail("%q is not a name", text)
 			}
 			*to = unescaped
+		case *[]uint64: // numbers, separated by dots
+			for number := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '.' }) {
+				*to = append(*to, uint64(r.number(number)))
+			}
 		case *bool:
 			*to = text == "1"
 		case *uint64:

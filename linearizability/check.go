@@ -1,8 +1,10 @@
 package linearizability
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -87,6 +89,10 @@ type Options struct {
 	// Disturbed lists the periods with faults, in which a host may not know that another host has taken over. A long poll
 	// that overlaps such a period may return empty although messages are visible.
 	Disturbed []Span
+	// Forfeits lists the periods in which a leader may have failed while it had reserved messages. These are messages of
+	// plain standard queues, and each has then lost its first attempt, as if a response had been lost. [Forfeits] finds
+	// the periods in the Raft logs. Without these logs, use Disturbed.
+	Forfeits []Span
 	// PollExcuses lists further periods in which the long polls of one queue may miss messages. Verdict.ExcusedPolls
 	// reports each poll that was exempted this way.
 	PollExcuses []PollExcuse
@@ -96,6 +102,16 @@ type Options struct {
 	// Queues gives the settings of queues, by name, that the history does not show. The CreateQueue and SetAttributes
 	// operations in the history count too. If a setting changes during the run, the most lenient value applies.
 	Queues map[string]Queue
+}
+
+// firstForfeit returns the time from which messages of a queue can have been forfeited, or false if they never can.
+func (o *Options) firstForfeit(queue string) (from int64, ok bool) {
+	q := o.Queues[queue]
+	isPlain := !strings.HasSuffix(queue, ".fifo") && q.Delivery == DeliveredAtLeastOnce && !q.Leaderless
+	if !isPlain || q.MaxReceives == 1 || len(o.Forfeits) == 0 {
+		return 0, false
+	}
+	return slices.MinFunc(o.Forfeits, func(a, b Span) int { return cmp.Compare(a.From, b.From) }).From, true
 }
 
 // Span is a period of time, both ends included, in nanoseconds since the start of the run.

@@ -100,7 +100,8 @@
 //   - delay: a message is not received before its delay has ended.
 //   - receive-count: the receive count of a message rises with every receive. It skips a number only if a receive can
 //     have taken the message unseen: one with an unknown outcome, or one that outlasted its own visibility timeout
-//     during a failover.
+//     during a failover. The first number may also be skipped after a leader with a reservation has failed
+//     (Options.Forfeits).
 //   - dead-letter: a message is delivered at most as often as its queue's redrive policy allows. It appears in the
 //     dead-letter queue only after that many receives, and then no longer in its source queue. An imported dead letter
 //     (Queue.FetchesDeadLetters) had its receives at another service, and never was in the source queue.
@@ -133,7 +134,7 @@
 // # Rules for standard queues
 //
 // SQS guarantees only at-least-once delivery: a message may be delivered again, a retried send may store it twice, and
-// order is best effort. chasqui guarantees more, because every receive is an entry in a Raft log.
+// order is best effort. chasqui guarantees more, because a Raft log has every receive, or a reservation for it.
 // Options.StrictStandard enables these rules:
 //
 //   - duplicate-send: one request stores one message. Only a retry of the request can store another.
@@ -246,7 +247,7 @@
 //     through the logs of both queues: a dead letter has had all its receives, is transferred unchanged and stored
 //     once, and is removed from its source only after that.
 //   - applied-answer: every send, receive and delete that succeeded for a client matches a command that was applied
-//     between its Call and its Return.
+//     between its Call and its Return. For a message's first receive, a reservation that was valid meanwhile will do.
 //   - served-once: while a partition migrates between Raft groups, only one of them serves it at a time.
 //
 // # Reading order
@@ -265,7 +266,8 @@
 //     model_messagesteps.go and model_messageholds.go build the window. model_register.go is the model of metadata, and
 //     model_registerwindows.go builds its windows.
 //   - audit: audit.go runs the audit. audit_applied.go and audit_reading.go define and parse the logged commands.
-//     audit_naive.go is the core of the naive model, and the other files add its features.
+//     audit_naive.go is the core of the naive model, and the other files add its features, such as
+//     audit_reservations.go.
 //
 // trail.go checks the service's audit trail, and usage.go its bill. visits.go matches operations with log entries.
 package linearizability

@@ -187,6 +187,9 @@ func (c *checker) index() {
 			q.retentionMin = min(q.retentionMin, int64(defaultRetention))
 			q.mayDedupPerQueue = true
 		}
+		if from, ok := c.options.firstForfeit(q.name); ok {
+			q.unseenReceives.add(from, 1) // however many there are, only a message's first attempt can be forfeited
+		}
 		q.unseenReceives.seal() // seal prepares each of these for queries
 		q.clears.seal()
 		q.deletions.seal()

@@ -87,6 +87,11 @@ func tracksOf(h []Operation, options *Options) []*trackedQueue {
 		byName[h[i].Queue].attachToTrack(&h[i])
 	}
 	for _, q := range queues {
+		if _, ok := q.options.firstForfeit(q.name); ok {
+			for _, forfeit := range q.options.Forfeits {
+				q.unseenReceives.add(span{forfeit.From, forfeit.To})
+			}
+		}
 		q.unseenReceives.seal()
 		q.attachAcks()
 	}

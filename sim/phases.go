@@ -219,6 +219,11 @@ func (r *run) historyOptions(drained bool) linearizability.Options {
 			options.PollExcuses = append(options.PollExcuses, excuse)
 		}
 	}
+	for _, forfeit := range linearizability.Forfeits(r.Result.Applied) {
+		if forfeit.Messages > 0 {
+			options.Forfeits = append(options.Forfeits, forfeit.Span)
+		}
+	}
 	return options
 }
 

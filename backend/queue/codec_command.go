@@ -39,7 +39,7 @@ const (
 //
 //	KindConfigure     the settings; see codec_settings.go
 //	KindSend          [message, ...]; see Send.EncodeTo
-//	KindReceive       [max, visibility ms, attempt id | [data key, ...] | true for NoRedrive]
+//	KindReceive       [max, visibility ms, attempt id | [data key, ...] | NoRedrive | claim]
 //	KindDelete        [[seq, receive], ...]
 //	KindVisibility    [[seq, receive, visibility ms | true for Failed], ...]
 //	KindDrop          nil, or [settings, keep ms]
@@ -130,12 +130,16 @@ func (c *Command) encodePayload(w *msgpack.Writer) {
 }
 
 func (r *Receive) encode(w *msgpack.Writer) {
-	withKeys := len(r.Keys) > 0 || r.NoRedrive // NoRedrive follows the keys in the array, so it cannot be written alone
+	withNoRedrive := r.NoRedrive || r.Claim != nil // each optional value needs those before it
+	withKeys := len(r.Keys) > 0 || withNoRedrive
 	values := receiveValues
 	if withKeys {
 		values++
 	}
-	if r.NoRedrive {
+	if withNoRedrive {
+		values++
+	}
+	if r.Claim != nil {
 		values++
 	}
 	w.ArrayLen(values)
@@ -147,8 +151,11 @@ func (r *Receive) encode(w *msgpack.Writer) {
 		// messages.
 		encodeKeys(w, r.Filter().keys)
 	}
-	if r.NoRedrive {
-		w.Bool(true)
+	if withNoRedrive {
+		w.Bool(r.NoRedrive)
+	}
+	if r.Claim != nil {
+		w.Value(r.Claim)
 	}
 }
 
@@ -341,13 +348,18 @@ func (d *Decoder) decodePayload(r *msgpack.Reader) {
 			c.Sends[i].DecodeFrom(r)
 		}
 	case KindReceive:
-		values := r.ArrayLen(receiveValues + 2) // the keys and NoRedrive are optional
+		values := r.ArrayLen(receiveValues + 3) // the keys, NoRedrive and the claim are optional
 		c.Receive = &Receive{Max: int(r.UintMax(BatchMax)), VisibilityMs: r.Int64(), AttemptID: r.String(NameBytesMax)}
 		if values > receiveValues {
 			c.Receive.Keys = decodeKeys(r)
 		}
-		if values > receiveValues+1 {
+		switch values {
+		case receiveValues + 2:
 			c.Receive.NoRedrive = decodeTrue(r)
+		case receiveValues + 3:
+			c.Receive.NoRedrive = r.Bool()
+			c.Receive.Claim = &Claim{}
+			r.Value(c.Receive.Claim)
 		}
 	case KindDelete:
 		d.deletes = resized(d.deletes, r.ArrayLen(BatchMax))

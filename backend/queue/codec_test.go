@@ -191,10 +191,20 @@ func everySplit() []Command {
 	return []Command{{Partition: id, Kind: KindDivide, Divide: divide}, {Partition: id, Kind: KindSplit}}
 }
 
+// everyReserved has what level 13 added for reservations.
+func everyReserved() []Command {
+	id := PartitionID{Queue: 7}
+	reserve := &Reserve{ID: 1 << 63, Step: ReserveRenew, Claimed: 3, From: 300, Count: 20, VisibilityMs: 30_000}
+	claim := &Receive{Max: 3, VisibilityMs: 30_000, Keys: []uint64{0}, Claim: &Claim{AtMs: 1000, Seqs: []uint64{5, 300}}}
+	return []Command{
+		{Partition: id, Kind: KindReserve, Reserve: reserve}, {Partition: id, Kind: KindReceive, Receive: claim},
+	}
+}
+
 // allCommands has what all levels have.
 func allCommands() []Command {
 	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everySpill(), everyLogged(), everyMigrated(),
-		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted(), everyGap(), everySplit())
+		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted(), everyGap(), everySplit(), everyReserved())
 }
 
 func everyResult() []Result {

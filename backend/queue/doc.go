@@ -143,6 +143,11 @@
 //	delay.go              delays beyond SQS's 15 minutes (deferred messages)
 //	delay_schedule.go     recurring messages
 //
+// Receives that do not wait for a Raft entry:
+//
+//	reserve.go            reservations, claims and forfeits
+//	reserve_cursor.go     what the leader may deliver from a reservation
+//
 // Message logs, which keep their messages like Kafka topics, and are unrelated to the Raft log:
 //
 //	log.go                the log

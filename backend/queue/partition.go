@@ -154,6 +154,8 @@ type partitionState struct {
 	splitState
 	// schedules describe the recurring messages, ordered by sequence number. The slice is never changed in place.
 	schedules []schedule
+	// reservation is nil unless the leader may deliver messages without waiting for a Raft entry; see reserve.go.
+	reservation *reservation
 	// gap is a jump of the time that does not count toward retention; see expiry_gap.go.
 	gap timeGap
 	// expiryStats counts the messages that expired unread.

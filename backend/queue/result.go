@@ -111,6 +111,8 @@ type Result struct {
 	EvictedSeqs, InlinedSeqs []uint64
 	// GivenUp is the number of messages that a KindGiveUp has discarded.
 	GivenUp int
+	// Forfeit is nil unless the command has forfeited a reservation, which may happen whatever its Code is.
+	Forfeit *Forfeit
 }
 
 // StartedMove identifies a message that was marked for a move to another queue: Number is the number of the move, and

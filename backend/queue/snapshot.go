@@ -61,6 +61,7 @@ import (
 //	  outcomes  [moved in, moved out, dead, taken, abandoned, purged]; from level 11 on
 //	  rate      clock of the rate limiter in microseconds
 //	  gap       end ms, length ms
+//	  reserved  id, first seq, seq after the last, until ms, visibility ms, claimed messages; from level 13 on
 //	  reader    offset in the log, skip before ms, missed, version of the latest seek; only if the partition reads a log
 //	move pause  backup, until ms | all
 //	slot gap    end ms, length ms
@@ -119,6 +120,7 @@ const (
 	recordSlotGap
 	recordSegmentContents
 	recordRemovedOffsets
+	recordReservation
 )
 
 // moveRecordValues is the number of values in a recordMove, unless a take has started the move.
@@ -206,6 +208,9 @@ func (p *partition) capture() partitionState {
 	state.payers = slices.Clone(p.payers)
 	state.lastMoveByOrigin = maps.Clone(p.lastMoveByOrigin)
 	state.fairness.loads = p.fairness.loads.Clone()
+	if p.reservation != nil {
+		state.reservation = new(*p.reservation)
+	}
 	return state
 }
 
@@ -342,6 +347,7 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 	p.expiryStats.write(out)
 	p.outcomes.write(out)
 	p.gap.write(out, recordGap)
+	p.reservation.write(out)
 	if p.rateClockUs > 0 {
 		out.encode(recordRateClock, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
 	}

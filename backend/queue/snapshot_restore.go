@@ -233,6 +233,13 @@ func (rs *restorer) readRecord(data []byte) error {
 			break
 		}
 		rs.partition.gap = readGap(&r)
+	case recordReservation:
+		expect(reservationValues)
+		if rs.partition == nil {
+			r.Fail("a reservation without a partition")
+			break
+		}
+		rs.partition.reservation = readReservation(&r)
 	case recordSlotGap:
 		expect(2)
 		rs.state.gap = readGap(&r)

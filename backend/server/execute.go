@@ -105,6 +105,7 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 		call.Fail(badRequest(err))
 		return
 	}
+	submit := func(op replication.Operation) { target.Receive(c, op) } // may respond from a reservation
 	prediction := target.PredictReceive(c)
 	switch {
 	case prediction == slot.NoMessage: // comes first, so that an empty receive does not count towards the rate limit
@@ -115,10 +116,10 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 		ctx, cancel := context.WithTimeout(call.Context(), reloadTimeout)
 		target.Wait(ctx, c.Partition, c.SettingsVersion, c.Receive.Max, func(bool, error) {
 			cancel()
-			s.replicate(call, target, request, began)
+			s.replicateWith(submit, call, target, request, began)
 		})
 	default:
-		s.replicate(call, target, request, began)
+		s.replicateWith(submit, call, target, request, began)
 	}
 }
 
@@ -144,12 +145,18 @@ func (s *Server) failIfThrottled(call *rpc.Call, target *slot.Slot, request *bac
 // replicate submits a command to the slot's Raft log, and replies with the result once the command is applied. It does
 // not block.
 func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.Execute, began time.Time) {
+	s.replicateWith(target.Replica().Submit, call, target, request, began)
+}
+
+// replicateWith is replicate with another way to submit the command.
+func (s *Server) replicateWith(submit func(replication.Operation), call *rpc.Call, target *slot.Slot,
+	request *backend.Execute, began time.Time) {
 	arrival, ok := s.trackPending(call, request)
 	if !ok { // too many bytes are pending, and trackPending has failed the call
 		return
 	}
 	// MayOvertake lets a small command be proposed before commands that were submitted earlier.
-	target.Replica().Submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(), MayOvertake: true,
+	submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(), MayOvertake: true,
 		Done: func(applied any, err error) {
 			arrival.Done()
 			s.logCommand(target, request, began, err)
@@ -263,7 +270,7 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
 	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip, queue.KindReload,
-		queue.KindEvict, queue.KindInline, queue.KindOpenGap, queue.KindShortenGap:
+		queue.KindEvict, queue.KindInline, queue.KindOpenGap, queue.KindShortenGap, queue.KindReserve:
 		return false // only the slot's own leader proposes these
 	case queue.KindImport: // the data of a migrating partition
 		return peer.Has("backend")

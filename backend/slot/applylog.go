@@ -88,6 +88,12 @@ func (t *appliedText) input(c *queue.Command) {
 	case queue.KindReceive:
 		t.entry("max", int64(c.Receive.Max), "visibilityMs", c.Receive.VisibilityMs, "attempt", c.Receive.AttemptID)
 		t.fieldIf(c.Receive.NoRedrive, "spares", true) // the receive moves no messages to the dead-letter queue
+		if claim := c.Receive.Claim; claim != nil {
+			t.entry("claimedAtMs", claim.AtMs, "seqs", claim.Seqs)
+		}
+	case queue.KindReserve:
+		r := c.Reserve
+		t.entry("step", r.Step, "from", r.From, "count", r.Count, "visibilityMs", r.VisibilityMs)
 	case queue.KindDelete:
 		for _, handle := range c.Deletes {
 			t.entry("seq", handle.Seq, "receive", handle.Receive)
@@ -231,6 +237,9 @@ func settingsFields(s *queue.Settings) []any {
 
 // output writes the result of a command, except for its code.
 func (t *appliedText) output(r *queue.Result) {
+	if r.Forfeit != nil {
+		t.entry(noName, "forfeit", "visibleAtMs", r.Forfeit.VisibleAtMs, "seqs", r.Forfeit.Seqs)
+	}
 	if r.GivenUp > 0 {
 		t.entry("messages", r.GivenUp)
 	}
@@ -313,6 +322,13 @@ func (t *appliedText) fields(separator byte, fields ...any) {
 			b = append(b, digit)
 		case []byte:
 			b = hex.AppendEncode(b, value)
+		case []uint64: // the list [1 2 3] is written as 1.2.3
+			for i, number := range value {
+				if i > 0 {
+					b = append(b, '.')
+				}
+				b = strconv.AppendUint(b, number, 10)
+			}
 		case string:
 			b = appendName(b, value)
 		case queue.Code:

@@ -70,6 +70,10 @@
 //	spill_lost.go         counting the messages that no host can read
 //	spill_giveup.go       discarding a segment that is damaged on all hosts
 //
+// Receives that do not wait for a Raft entry:
+//
+//	reserve.go            reserving the messages of busy partitions, and delivering them
+//
 // Recurring messages:
 //
 //	delay_schedule.go     advancing their schedules

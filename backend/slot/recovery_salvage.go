@@ -133,7 +133,7 @@ func (s *salvage) collect(p *salvagedPartition, c *queue.Command) {
 			p.markAllUncertain()
 		}
 	case queue.KindVisibility, queue.KindBill, queue.KindPauseMoves, queue.KindSpill, queue.KindReload, queue.KindEvict,
-		queue.KindInline, queue.KindLoad, queue.KindOpenGap, queue.KindDivide: // these remove no message
+		queue.KindInline, queue.KindLoad, queue.KindOpenGap, queue.KindDivide, queue.KindReserve: // these remove no message
 	default:
 		p.markAllUncertain()
 	}

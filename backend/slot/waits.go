@@ -252,7 +252,7 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 		// messages is unknown there, so one waiter is woken at a time.
 		unclaimed := 1
 		if settings, _ := s.state.Settings(id); !settings.FIFO {
-			unclaimed = s.state.ReceivableInMemory(id, now)
+			unclaimed = s.state.ReceivableInMemory(id, now) - s.unappliedClaims(id)
 		}
 		s.noteConsumer(id) // so that the partition is not spilled as idle before the receives are applied
 		for unclaimed > 0 && p.waiters.Len() > 0 {

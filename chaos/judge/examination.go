@@ -320,6 +320,7 @@ func (x *examination) judge(
 	}
 	if len(x.faults) > 0 {
 		options.Disturbed = []linearizability.Span{{To: int64(healed + disturbedAfter)}}
+		options.Forfeits = options.Disturbed
 	}
 	r.JudgeHistory(options, checked)
 	excused := x.level.excused

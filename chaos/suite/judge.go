@@ -91,6 +91,7 @@ func (r *run) judgeHistory() {
 		until = r.now()
 	}
 	options.Disturbed = []linearizability.Span{{To: int64(until)}}
+	options.Forfeits = options.Disturbed
 	r.result.JudgeHistory(options, r.checked)
 }
 

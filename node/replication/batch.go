@@ -29,6 +29,9 @@ type Operation struct {
 	Done func(result any, err error)
 	// MayOvertake allows this operation, if it is small, to be proposed before operations that were submitted earlier.
 	MayOvertake bool
+	// Unawaited says that no client waits for the operation. It then waits up to Config.Linger for others to share its
+	// entry, and its completion is not expected to bring a next operation.
+	Unawaited bool
 
 	barrier bool // the operation has no Data, and only waits for its entry; see ReadBarrier
 }
@@ -39,20 +42,26 @@ const entrySlackBytes = 128
 // Submit submits an operation to the group. It does not block. op.Done receives the result, and is called before Submit
 // returns if the operation is rejected at once.
 func (r *Replica) Submit(op Operation) {
-	var err error
+	if r.cfg.Intercept != nil && !op.barrier {
+		r.cfg.Intercept(op)
+	} else if err := r.Enqueue(op); err != nil {
+		op.Done(nil, err)
+	}
+}
+
+// Enqueue is Submit without Config.Intercept. It never calls op.Done itself, so the caller may hold a lock that op.Done
+// takes. If it returns an error, op.Done is not called at all.
+func (r *Replica) Enqueue(op Operation) error {
 	switch {
 	case r.currentRaft() == nil || r.fsm.halted.Load():
-		err = ErrNotLeader
+		return ErrNotLeader
 	case int64(len(op.Data)) > r.groups.journal.SegmentBytes()/2-entrySlackBytes:
 		// The journal (the write-ahead log) cannot store such an entry. Raft would step down, and the caller's retries
 		// would then depose every following leader too.
-		err = fmt.Errorf("%w: %d bytes do not fit into half a segment of the journal (--segment-bytes)", ErrOverloaded,
+		return fmt.Errorf("%w: %d bytes do not fit into half a segment of the journal (--segment-bytes)", ErrOverloaded,
 			len(op.Data))
 	default:
-		err = r.batcher.add(op)
-	}
-	if err != nil {
-		op.Done(nil, err)
+		return r.batcher.add(op)
 	}
 }
 
@@ -113,6 +122,7 @@ type batcher struct {
 	mu      sync.Mutex // guards the fields below
 	pending []Operation
 	bytes   int // total encoded size of pending
+	awaited int // how many of pending are not Unawaited
 	closed  bool
 	wake    chan struct{} // capacity 1; signals that an operation was added, or that an entry has completed
 
@@ -145,8 +155,18 @@ func (b *batcher) add(op Operation) error {
 	}
 	b.pending = append(b.pending, op)
 	b.bytes += len(op.Data) + operationOverhead
+	b.awaited += countAwaited(op)
 	b.signal()
 	return nil
+}
+
+func countAwaited(operations ...Operation) (count int) {
+	for i := range operations {
+		if !operations[i].Unawaited {
+			count++
+		}
+	}
+	return count
 }
 
 // signal wakes up run, without blocking.
@@ -195,7 +215,7 @@ func (b *batcher) complete(proposals <-chan *proposal) {
 		b.lastDuration = node.Since(b.replica.groups.host.Clock, p.start)
 		// Each caller of the completed batch is expected to submit another operation, which joins those that are already
 		// pending.
-		b.expectedOperations = len(p.batch) + len(b.pending)
+		b.expectedOperations = max(1, countAwaited(p.batch...)+b.awaited)
 		if len(b.pending) > 0 {
 			b.signal()
 		}
@@ -295,9 +315,10 @@ func (b *batcher) linger(ctx context.Context, expected int, limit time.Duration)
 
 // batchReady reports whether the expected number of operations is pending, or whether they fill 3/4 of a batch.
 func (b *batcher) batchReady(expected int) bool {
-	operations, bytes := b.pendingSize()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	cfg := &b.replica.cfg
-	return operations >= min(expected, cfg.BatchOperationsMax) || bytes >= cfg.BatchBytesMax/4*3
+	return b.awaited >= expected || len(b.pending) >= cfg.BatchOperationsMax || b.bytes >= cfg.BatchBytesMax/4*3
 }
 
 const (
@@ -364,6 +385,7 @@ func (b *batcher) nextBatch() []Operation {
 		b.signal()
 	}
 	b.bytes -= bytes
+	b.awaited -= countAwaited(batch...)
 	return batch
 }
 

@@ -135,6 +135,13 @@ type Config struct {
 	// because its state machine cannot keep up. It must return quickly. Default nil.
 	CheckBackpressure func() error
 
+	// Intercept, if not nil, gets each operation of Submit and Propose. It must not block, and must pass the operation to
+	// Replica.Enqueue or complete it. Default nil.
+	Intercept func(Operation)
+	// BeforeHandOver, if not nil, is called when the leader's lease ends for a handover (leader_lease.go). It reports
+	// whether it has enqueued operations, for which the handover then waits. Default nil.
+	BeforeHandOver func() bool
+
 	// OnTimeJump, if not nil, is called if this host is the only voter, and the next entry's timestamp jumps ahead
 	// (clock_jump.go). It returns an operation with which that entry begins, or nil. Default nil.
 	OnTimeJump func(jumpMs int64) []byte

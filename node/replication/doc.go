@@ -96,6 +96,7 @@
 //
 //   - leader.go: tracks the terms in which this replica leads
 //   - leader_handover.go: leadership transfer
+//   - leader_lease.go: the time after a commit in which no other leader can be elected
 //   - leader_failover.go: speeds up the election after a leader has died
 //   - leader_fitness.go: moves the leadership to a voter with better links or a better disk
 //   - leader_links.go: probes the network links between hosts

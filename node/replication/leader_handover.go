@@ -40,6 +40,12 @@ func (r *Replica) HandOver(ctx context.Context, target MemberName) error {
 	if instance == nil || instance.raft.State() != raft.Leader {
 		return ErrNotLeader
 	}
+	r.handOvers.Add(1)
+	defer r.handOvers.Add(-1)
+	// This comes first, because a host that stops must end its leases even if it has no successor.
+	if err := r.endLeases(ctx); err != nil {
+		return err
+	}
 	target, err := r.successor(instance, target)
 	if err != nil {
 		return err
@@ -88,6 +94,7 @@ func (r *Replica) forceHandOver(ctx context.Context, instance *raftInstance, tar
 // is over. ended is the channel that is closed at that moment.
 func (r *Replica) askToCampaign(ctx context.Context, instance *raftInstance, target MemberName, term uint64,
 	ended <-chan struct{}) error {
+	r.askedToCampaignIn.Store(term)
 	e := encoder{}
 	e.u32(target.NumberIn(r.cfg.GroupID))
 	e.header(headerFrom(r.name))

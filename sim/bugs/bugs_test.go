@@ -31,6 +31,7 @@ var otherRules = []string{
 	"growth-ends",
 	"founded-together", "metadata-replaced", "one-leader-per-term", "equal-state", "journal-verifies", "drains",
 	"sends-again", "unexpected-exit", "impossible-answer", "metrics-true", "applied-alike", "calm-log", "no-storm",
+	"reservations-released",
 	"schedule-once", "one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", "miscounted", "consumers-true",
 	"sessions-trusted", "status-true", "deadlines-kept", "memory-released", "command-repeats", "command-works",
 	"may-stop-true", "views-true", "repair-works", "export-true", "past-true", "backed-up-once", "loss-bounded",

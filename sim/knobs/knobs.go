@@ -27,6 +27,7 @@ const (
 	BackupWatch      Knob = "KNOB_BACKUP_WATCH"      // how often a machine inspects the backup destination
 	HeadersAhead     Knob = "KNOB_HEADERS_AHEAD"     // messages of a backlog that are reloaded ahead of its consumers
 	SpillDivisor     Knob = "KNOB_SPILL_DIVISOR"     // divides the thresholds above which messages move to disk
+	BusyReceives     Knob = "KNOB_BUSY_RECEIVES"     // receives within 100 ms from which a leader reserves messages
 )
 
 // Set returns the entry of an environment that turns the knob.

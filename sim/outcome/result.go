@@ -50,6 +50,8 @@ const (
 	RuleCatchesUp = "replicas-catch-up"
 	// RuleAppliedAlike is broken if two replicas applied an entry differently.
 	RuleAppliedAlike = "applied-alike"
+	// RuleForfeit is broken if reserved messages lose an attempt although their leader has not failed.
+	RuleForfeit = "reservations-released"
 	// RuleCalmLog is broken if a host logs an ERROR although it can do its work.
 	RuleCalmLog = "calm-log"
 	// RuleStorm is broken if hosts answer faults with a storm of attempts.

@@ -62,9 +62,10 @@ var ruleWords = map[string]string{
 		"the rules or the model are wrong, or both.",
 	"applied-result": "Each command that a replica applies must have the same result as in a naive " +
 		"reference queue.",
-	"served-once":    "A migrating partition must be served by only one Raft group at a time.",
-	"applied-answer": "A response must match a command that a replica applied while the client was waiting.",
-	"applied-alike":  "All replicas must apply the same command at each Raft log index, with the same result.",
+	"served-once":           "A migrating partition must be served by only one Raft group at a time.",
+	"applied-answer":        "A response must match a command that a replica applied while the client was waiting.",
+	"applied-alike":         "All replicas must apply the same command at each Raft log index, with the same result.",
+	"reservations-released": "A leader must release its reservations. Only a failover may cost a message an attempt.",
 	"drains": "After the faults end, every acknowledged message must be delivered, " +
 		"and the queues must drain in time.",
 	"sends-again": "After the faults end, sends must succeed again, for every queue and every producer.",

@@ -26,6 +26,7 @@ const (
 // aloneFeatures are the features of clusters and operators that a seed with one machine keeps.
 var aloneFeatures = []string{"serve", "host-keys", "backlog", "stored-bodies", "access-keys", "migrations",
 	"rebalancing", "small-limits", "small-memory", "mistakes", earlySpillName, scheduledBackupsName,
+	reservationsName,
 	declaredQueuesName, takesName}
 
 // Alone reports whether the cluster begins with one machine of "chasqui serve --alone".

@@ -181,6 +181,11 @@ var features = []feature{
 		fits:  func(s *Scenario) bool { return s.Topology.MaxMemory > 0 && s.Topology.Consoles > 0 }}),
 	sickBacklog(),
 	earlySpill(),
+	setting(func(s *Scenario) *int { return &s.Topology.BusyReceives }, feature{
+		name: reservationsName, about: "leaders reserve messages, and respond ahead of the log, even in slow queues",
+		chance: 0.5, turnsKnobs: true, staysSmall: true, isCommon: true,
+		draw: func(d *drawer) { d.Topology.BusyReceives = oneOf(d, []int{1, 1, 2}) },
+	}),
 
 	scheduledBackups(),
 
@@ -201,3 +206,5 @@ var features = []feature{
 	namedWorkload(feature{name: takesName, about: "an operator scans a backlog, and deletes or moves messages in it",
 		chance: 0.3, needs: "no release, which has no take", fits: func(s *Scenario) bool { return !s.hasRelease() }}),
 }
+
+const reservationsName = "reservations"

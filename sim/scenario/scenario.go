@@ -164,6 +164,7 @@ func (s *Scenario) validateFields() error {
 		{"topology.cells", s.Topology.Cells, 0, 4}, {"topology.snapshot_entries", s.Topology.SnapshotEntries, 0, 1 << 20},
 		{"topology.open_messages", s.Topology.OpenMessages, 0, 1 << 20},
 		{"topology.run_messages", s.Topology.RunMessages, 0, 512}, {"topology.max_memory", s.Topology.MaxMemory, 0, 64},
+		{"topology.busy_receives", s.Topology.BusyReceives, 0, 1 << 20},
 		{"topology.spill_divisor", s.Topology.SpillDivisor, 0, 1 << 20},
 		{"topology.trailing_bytes", int(s.Topology.TrailingBytes), 0, 1 << 30},
 		{"topology.cooldown_seconds", s.Topology.CooldownSeconds, 0, 60}, {"sleeps", s.Sleeps, 0, 20},

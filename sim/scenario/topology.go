@@ -90,6 +90,9 @@ type Topology struct {
 	// SpillDivisor divides the product's thresholds in bytes above which waiting messages move to disk by default. With 0
 	// they stay as they are, and hardly any run reaches them. Releases keep their thresholds.
 	SpillDivisor int `json:"spill_divisor,omitempty"`
+	// BusyReceives is how many receives within 100 ms make a leader reserve messages. With 0 it is the product's default,
+	// which few runs reach.
+	BusyReceives int `json:"busy_receives,omitempty"`
 	// MaxMemory is the --max-memory of backend hosts in MiB; 0 is the product's default. Releases keep their default.
 	MaxMemory int `json:"max_memory,omitempty"`
 	// CooldownSeconds is how long the name of a deleted queue cannot be used, and a purged queue not be purged again; 0 is

@@ -55,4 +55,6 @@ const (
 	SplitsOnDisk = 13
 	// Compression lets frontends compress the body of a message before they encrypt it.
 	Compression = 13
+	// Reservations lets the leader of a busy queue respond to a receive before its Raft entry is committed.
+	Reservations = 13
 )

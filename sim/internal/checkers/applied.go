@@ -2,7 +2,9 @@ package checkers
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/linearizability"
@@ -23,11 +25,16 @@ type Applied struct {
 	OnEntry func(entry *linearizability.Applied)
 
 	indexes map[cluster.LogPosition]int // indexes of Entries
+	terms   map[string]uint64           // of each group, when its latest entry was applied
+	// elections has the times at which each group applied its first entry under a new leader.
+	elections map[string][]int64
 }
 
 // Attach follows the hosts' logs.
 func (c *Applied) Attach() {
 	c.indexes = map[cluster.LogPosition]int{}
+	c.terms = map[string]uint64{}
+	c.elections = map[string][]int64{}
 	c.Cluster.Hooks.Applied = append(c.Cluster.Hooks.Applied, c.noteApplied)
 }
 
@@ -50,6 +57,11 @@ func (c *Applied) noteApplied(m *cluster.Member, fields map[string]string) {
 	if !known {
 		c.indexes[at] = len(c.Entries)
 		c.Entries = append(c.Entries, entry)
+		c.Result.Applied = c.Entries
+		if term, _ := c.Cluster.Witness.Term(entry.Group); term != c.terms[entry.Group] {
+			c.terms[entry.Group] = term
+			c.elections[entry.Group] = append(c.elections[entry.Group], entry.Seen)
+		}
 		if c.OnEntry != nil {
 			c.OnEntry(&entry)
 		}
@@ -66,7 +78,7 @@ func (c *Applied) noteApplied(m *cluster.Member, fields map[string]string) {
 
 // Judge compares what was applied with what a queue must do, and with what clients were told.
 func (c *Applied) Judge() {
-	c.Result.Applied = c.Entries
+	c.judgeForfeits()
 	if c.Cluster.Versions.OpensRelease() {
 		return // the audit does not know what the first entries did
 	}
@@ -78,5 +90,26 @@ func (c *Applied) Judge() {
 		c.Result.Violations = append(c.Result.Violations, outcome.Violation{
 			Rule: string(v.Rule), Text: v.Text, Operations: v.Operations, AtMs: time.Duration(v.At).Milliseconds(),
 		})
+	}
+}
+
+// inheritedWithin is how soon after its first entry a leader has applied those that its predecessor has left.
+const inheritedWithin = time.Second
+
+// judgeForfeits checks that reserved messages lose an attempt only in a failover. A leader that distrusts its clock
+// drops proposals too, so runs with wrong clocks are exempt.
+func (c *Applied) judgeForfeits() {
+	if c.Scenario.ClockBound() > 0 {
+		return
+	}
+	for i := range c.Entries {
+		c.Checked[outcome.RuleForfeit] += strings.Count(c.Entries[i].Commands, "reserve/")
+	}
+	for _, f := range linearizability.Forfeits(c.Entries) {
+		explains := func(elected int64) bool { return elected >= f.From-int64(inheritedWithin) && elected <= f.To }
+		if !slices.ContainsFunc(c.elections[f.Group], explains) {
+			c.Violate(outcome.RuleForfeit, fmt.Sprintf("%s forfeited a reservation of %d messages at %v without a new leader",
+				f.Group, f.Messages, time.Duration(f.To).Round(time.Millisecond)))
+		}
 	}
 }

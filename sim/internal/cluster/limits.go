@@ -36,6 +36,9 @@ func (c *Cluster) knobs() []string {
 	if ahead := s.Topology.HeadersAhead; ahead > 0 {
 		env = append(env, knobs.HeadersAhead.Set(int64(ahead)))
 	}
+	if receives := s.Topology.BusyReceives; receives > 0 {
+		env = append(env, knobs.BusyReceives.Set(int64(receives)))
+	}
 	if s.BackupSchedule != nil {
 		env = append(env, scheduleKnobs()...)
 	}
