@@ -44,6 +44,7 @@ type reservations struct {
 	// revokers counts the commands in flight, except receives, that must not find a reservation. No reservation begins
 	// meanwhile, because its command could overtake them.
 	revokers    int
+	releasing   int           // the releases in flight
 	pausedUntil time.Time     // see slowCommitPause
 	wake        chan struct{} // capacity 1; wakes releaseIdle
 }
@@ -255,9 +256,10 @@ func (s *Slot) revoke(id queue.PartitionID, done *completions) {
 	}
 	delete(s.reservations.held, id)
 	command := queue.Command{Partition: id, Kind: queue.KindReserve, Reserve: r.cursor.Release()}
+	s.reservations.releasing++
 	// If the release fails, the next receive forfeits the reservation. That is safe, so the error needs no handling.
-	ignore := func(any, error) {}
-	s.enqueue(replication.Operation{Data: command.Encode(), Done: ignore, MayOvertake: true, Unawaited: true}, done)
+	ended := func(any, error) { s.withReservations(func(*completions) { s.reservations.releasing-- }) }
+	s.enqueue(replication.Operation{Data: command.Encode(), Done: ended, MayOvertake: true, Unawaited: true}, done)
 	for _, receive := range r.waiting {
 		s.enqueue(receive.operation, done)
 	}
@@ -301,24 +303,26 @@ func revokingCommand(data []byte) (command queue.Command, revokes bool) {
 	return command, kind != queue.KindDelete || slices.ContainsFunc(command.Deletes, queue.Handle.FromPeek)
 }
 
-// releaseWhere releases the reservations that match, and reports how many there were and how many remain.
-func (s *Slot) releaseWhere(matches func(*reservation) bool) (released, remaining int) {
+// releaseWhere releases the reservations that match, and returns how many remain, and how many releases are in
+// flight.
+func (s *Slot) releaseWhere(matches func(*reservation) bool) (remaining, releasing int) {
 	s.withReservations(func(done *completions) {
 		for _, id := range slices.SortedFunc(maps.Keys(s.reservations.held), queue.PartitionID.Compare) {
 			if matches(s.reservations.held[id]) {
 				s.revoke(id, done)
-				released++
 			}
 		}
 		remaining = len(s.reservations.held)
+		releasing = s.reservations.releasing
 	})
-	return released, remaining
+	return remaining, releasing
 }
 
-// releaseAll releases all reservations before a handover, and reports whether there were any.
+// releaseAll releases all reservations before a handover, and reports whether the handover must wait for a release. A
+// concurrent command may have proposed that release.
 func (s *Slot) releaseAll() bool {
-	released, _ := s.releaseWhere(func(*reservation) bool { return true })
-	return released > 0
+	_, releasing := s.releaseWhere(func(*reservation) bool { return true })
+	return releasing > 0
 }
 
 // releaseIdle releases each reservation whose lease has ended, so that a later failover does not forfeit it. It sleeps
@@ -332,7 +336,7 @@ func (s *Slot) releaseIdle(ctx context.Context) {
 			return
 		}
 		for node.Wait(ctx, s.host.Clock, leaseTime/2) == nil {
-			if _, remaining := s.releaseWhere(isIdle); remaining == 0 {
+			if remaining, _ := s.releaseWhere(isIdle); remaining == 0 {
 				break
 			}
 		}

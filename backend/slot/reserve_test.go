@@ -170,3 +170,22 @@ func TestASlotWhoseCommitsOutlastALeaseStopsReserving(t *testing.T) {
 		}
 	})
 }
+
+func TestAHandoverWaitsForAReleaseThatAnotherCommandHasProposed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := startBusy(t)
+		q.host.Disk.(*memdisk.Disk).SetFault(func(memdisk.Op) error {
+			time.Sleep(time.Millisecond)
+			return nil
+		})
+		var cursor queue.Cursor
+		q.withReservations(func(done *completions) {
+			cursor = q.reservations.held[partition].cursor
+			q.revoke(partition, done)
+		})
+		require.ErrorIs(t, q.replica.HandOver(t.Context(), ""), replication.ErrChanged, "it has no successor")
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		require.False(t, q.state.HasReservation(partition, &cursor))
+	})
+}

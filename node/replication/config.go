@@ -139,7 +139,7 @@ type Config struct {
 	// Replica.Enqueue or complete it. Default nil.
 	Intercept func(Operation)
 	// BeforeHandOver, if not nil, is called when the leader's lease ends for a handover (leader_lease.go). It reports
-	// whether it has enqueued operations, for which the handover then waits. Default nil.
+	// whether operations are in flight for which the handover must wait. Default nil.
 	BeforeHandOver func() bool
 
 	// OnTimeJump, if not nil, is called if this host is the only voter, and the next entry's timestamp jumps ahead
