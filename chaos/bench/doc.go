@@ -44,6 +44,10 @@
 // less than 1 % of the CPU time. Reusing these buffers would therefore gain little, and risk their use after release.
 // Reading a request into one buffer, a smaller buffer for RPC, and GOGC=100 also make little difference.
 //
+// No single function dominates a request. Each of these changes saved less than 5 % of the CPU time in most rows:
+// profile-guided optimization, huge pages for the heap, one system call for each response, and a table for JSON
+// escapes. A longer wait for larger log entries saves up to a tenth, but leaves the cores idle for as long.
+//
 // # Backlogs
 //
 // [MeasureBacklogs] checks the rules of docs/sizing.md on three hosts with --max-memory 16. It builds backlogs of 2 and
