@@ -64,9 +64,7 @@ func (c *EventRate) Watch() {
 	look = func() {
 		now := events()
 		done, deleted := c.Recorder.Done(), c.deleted()
-		// Each Raft entry causes packets and disk operations on every replica, and eventsPerDone is for three replicas.
-		perDone := eventsPerDone * max(3, c.Scenario.Topology.Replicas) / 3
-		most := uint64(eventsMax*max(1, c.Scenario.Topology.Cells) + perDone*max(done-before, deleted-deletedBefore))
+		most := uint64(eventsMax*max(1, c.Scenario.Topology.Cells) + eventsPerDone*max(done-before, deleted-deletedBefore))
 		most, c.segments = most+uint64(eventsPerSegment*c.segments), 0
 		c.Checked[outcome.RuleStorm]++
 		if now-last > most && !c.reported {
