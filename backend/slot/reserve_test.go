@@ -46,13 +46,10 @@ func (q *busyQueue) configure(flow queue.Flow) {
 func (q *busyQueue) receive(limit int) (messages []queue.Message, isEarly bool) {
 	c := &queue.Command{Partition: partition, SettingsVersion: q.version, Kind: queue.KindReceive,
 		Receive: &queue.Receive{Max: limit, VisibilityMs: 30_000}}
-	results := make(chan *queue.Result, 1)
-	q.Receive(c, replication.Operation{Data: c.Encode(), MayOvertake: true, Done: func(result any, err error) {
-		require.NoError(q.t, err)
-		results <- result.(*queue.Result)
-	}})
-	isEarly = len(results) > 0
-	result := <-results
+	outcomes := make(outcomes, 1)
+	q.Receive(c, replication.Operation{Data: c.Encode(), MayOvertake: true, Done: outcomes.done})
+	isEarly = len(outcomes) > 0
+	result := outcomes.await(q.t)
 	require.Nil(q.t, result.Forfeit)
 	return result.Messages, isEarly
 }

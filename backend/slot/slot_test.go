@@ -70,14 +70,29 @@ func (s *Slot) do(t *testing.T, command queue.Command) *queue.Result {
 func (s *Slot) doAt(t *testing.T, id queue.PartitionID, command queue.Command) *queue.Result {
 	t.Helper()
 	command.Partition = id
-	answer := make(chan *queue.Result, 1)
-	s.replica.Submit(replication.Operation{Data: command.Encode(), Done: func(result any, err error) {
-		require.NoError(t, err)
-		answer <- result.(*queue.Result)
-	}})
-	result, err := s.ReadBodies(t.Context(), <-answer)
+	outcomes := make(outcomes, 1)
+	s.replica.Submit(replication.Operation{Data: command.Encode(), Done: outcomes.done})
+	result, err := s.ReadBodies(t.Context(), outcomes.await(t))
 	require.NoError(t, err)
 	return result
+}
+
+// outcomes passes the result or the error of an operation to the test's goroutine. An assertion that failed in the
+// callback would end the replica's goroutine instead, and the test would wait forever.
+type outcomes chan outcome
+
+type outcome struct {
+	result any
+	err    error
+}
+
+func (o outcomes) done(result any, err error) { o <- outcome{result, err} }
+
+func (o outcomes) await(t *testing.T) *queue.Result {
+	t.Helper()
+	outcome := <-o
+	require.NoError(t, outcome.err)
+	return outcome.result.(*queue.Result)
 }
 
 // TestMessagesOfAnIdleQueueExpire has a queue that gets no more commands. The leader must remove its expired
