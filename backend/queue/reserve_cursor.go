@@ -18,6 +18,9 @@ type Cursor struct {
 // NewCursor returns the cursor of a reservation that is yet to begin. id must be random.
 func NewCursor(id uint64) Cursor { return Cursor{id: id} }
 
+// nextKey returns the lowest key in partition.ready that lies ahead of the cursor.
+func (c *Cursor) nextKey() timeKey { return timeKey{visibleAtMs: c.last.visibleAtMs, seq: c.last.seq + 1} }
+
 // Remaining returns how many sequence numbers of the latest range lie ahead of the cursor.
 func (c *Cursor) Remaining() int { return int(c.to - min(c.to, max(c.from, c.last.seq+1))) }
 
@@ -142,10 +145,9 @@ func (p *partition) nextReservable(r *Receive, cursor *Cursor, unapplied int, no
 	}
 
 	filter := r.Filter()
-	after := timeKey{visibleAtMs: cursor.last.visibleAtMs, seq: cursor.last.seq + 1}
 	next = make([]message, 0, r.Max)
 	ok = true
-	p.ready.AscendGreaterOrEqual(after, func(key timeKey) bool {
+	p.ready.AscendGreaterOrEqual(cursor.nextKey(), func(key timeKey) bool {
 		m := p.mustGet(key.seq)
 		ok = m.isReservable() && m.seq > cursor.last.seq && filter.hasKey(m.content.dataKey) && !p.expired(&m, nowMs)
 		next = append(next, m)
@@ -165,8 +167,7 @@ func (s *State) Renew(id PartitionID, cursor *Cursor, count int, visibilityMs in
 	}
 	if p := s.partition(id); p != nil {
 		cursor.from = p.lastSeq + 1
-		after := timeKey{visibleAtMs: cursor.last.visibleAtMs, seq: cursor.last.seq + 1}
-		p.ready.AscendGreaterOrEqual(after, func(key timeKey) bool {
+		p.ready.AscendGreaterOrEqual(cursor.nextKey(), func(key timeKey) bool {
 			cursor.from = key.seq
 			return false
 		})
