@@ -33,8 +33,8 @@ const bestVoter MemberName = ""
 // replica is no longer the leader. Operations that were waiting meanwhile fail with ErrNotLeader, and can be sent to
 // the next leader.
 //
-// HandOver returns ErrNotLeader on a follower, and ErrChanged if no suitable voter has caught up. In both cases nothing
-// was done. After any other error, the group may still get another leader soon.
+// HandOver returns ErrNotLeader on a follower, and ErrChanged if no suitable voter has caught up. In both cases the
+// leadership stays where it is. After any other error, the group may still get another leader soon.
 func (r *Replica) HandOver(ctx context.Context, target MemberName) error {
 	instance := r.currentRaft()
 	if instance == nil || instance.raft.State() != raft.Leader {

@@ -63,7 +63,7 @@ var ruleWords = map[string]string{
 	"applied-result": "Each command that a replica applies must have the same result as in a naive " +
 		"reference queue.",
 	"served-once":           "A migrating partition must be served by only one Raft group at a time.",
-	"applied-answer":        "A response must match a command that a replica applied while the client was waiting.",
+	"applied-answer":        "A response must match a command applied, or a reservation valid, while the client waited.",
 	"applied-alike":         "All replicas must apply the same command at each Raft log index, with the same result.",
 	"reservations-released": "A leader must release its reservations. Only a failover may cost a message an attempt.",
 	"drains": "After the faults end, every acknowledged message must be delivered, " +

@@ -40,10 +40,10 @@ requests are not counted. Role sessions have separate records that name the role
 records name only the account. Beyond 100 accounts per partition, further accounts are counted together as "others".
 
 SendMessage, ReceiveMessage, DeleteMessage and ChangeMessageVisibility are counted by the hosts that store the
-messages, so these counts survive failures. Only if the leader of a busy queue crashes, the receives of its last
-milliseconds can be missing. Frontends count EmptyReceive (a ReceiveMessage that returns no message), and requests that
-manage queues and topics. Their records have queue_id 0 and arrive a minute later. If a frontend crashes, its last
-minute is missing.
+messages, so these counts survive failures, with one exception: if the leader of a busy queue crashes, the receives of
+its last milliseconds can be missing. Frontends count EmptyReceive (a ReceiveMessage that returns no message), and
+requests that manage queues and topics. Their records have queue_id 0 and arrive a minute later. If a frontend crashes,
+its last minute is missing.
 
 An hour appears once it is over, and its records never change afterwards. The hosts keep two months of records, up to
 16 MiB per slot, so the history is shorter if very many queues are in use. Save a copy at least once a day.
