@@ -19,7 +19,9 @@ type Cursor struct {
 func NewCursor(id uint64) Cursor { return Cursor{id: id} }
 
 // nextKey returns the lowest key in partition.ready that lies ahead of the cursor.
-func (c *Cursor) nextKey() timeKey { return timeKey{visibleAtMs: c.last.visibleAtMs, seq: c.last.seq + 1} }
+func (c *Cursor) nextKey() timeKey {
+	return timeKey{visibleAtMs: c.last.visibleAtMs, seq: c.last.seq + 1}
+}
 
 // Remaining returns how many sequence numbers of the latest range lie ahead of the cursor.
 func (c *Cursor) Remaining() int { return int(c.to - min(c.to, max(c.from, c.last.seq+1))) }
