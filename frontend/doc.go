@@ -145,6 +145,7 @@
 //	operator_trace.go      follows a message through a topic or a queue
 //	operator_take.go       deletes or moves chosen messages
 //	operator_move.go       finds where they move, and changes them on the way
+//	operator_caps.go       stops their moves at the cap of a destination
 //	operator_kept.go       replays or erases the deleted messages that a queue keeps
 //	caller_actor.go        names who has received or deleted a message
 //	operator_remove.go     checks and audits their removal

@@ -189,6 +189,7 @@ func (m *Peeked) DescribeTrail(shown *peek.Message) {
 	shown.Failure = trail.Consumer.Failure
 	shown.Cause = peek.Cause{Consumer: trail.Cause.Name, Failure: trail.Cause.Failure}
 	shown.Replayed = trail.Replayed
+	shown.Replaying = m.State == queue.StateMoving && m.Trail.IsDeleted()
 	if m.State != queue.StateDeleted {
 		return
 	}

@@ -29,6 +29,8 @@ type destination struct {
 	copies bool
 	// refusal says why no message can move there, or is nil. record may then be nil.
 	refusal error
+	// capBytes is 0 unless the take must respect a cap (operator_caps.go). storedBytes includes the take's own moves.
+	capBytes, storedBytes int64
 }
 
 // getsCopies returns false if d is nil.
@@ -280,7 +282,11 @@ func (t *taker) lookUpDestination(ctx context.Context, target queue.Target) (*de
 		}
 	}
 	canMove := t.hasTakeCommand() && record.HasLeader() && record.Account == t.record.Account
-	return &destination{record: record, copies: !canMove}, nil
+	d := &destination{record: record, copies: !canMove}
+	if err := t.measureDestination(ctx, d); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // copyAndDelete sends copies of messages to their common destination, and then deletes the messages.

@@ -326,8 +326,18 @@ func (t *taker) batches(items []takeItem) func(func([]takeItem) bool) {
 	}
 }
 
-// execute takes one batch, and sets its outcomes.
+// execute takes one batch up to the first message whose destination is at its cap, and sets the outcomes.
 func (t *taker) execute(ctx context.Context, batch []takeItem) error {
+	batch, capErr := reserveSpace(batch)
+	if len(batch) > 0 {
+		if err := t.takeBatch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return capErr
+}
+
+func (t *taker) takeBatch(ctx context.Context, batch []takeItem) error {
 	if err := t.auditAttempts(ctx, batch); err != nil {
 		return err
 	}

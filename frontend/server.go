@@ -118,6 +118,7 @@ type Server struct {
 	cpuTurnstile    *bulkhead.Turnstile // limits the large requests that use CPU time at the same time
 	admission       admission           // limits the requests in flight
 	rates           *rates.Rates        // the rate limits of accounts; nil if there are none
+	caps            Caps                // the storage caps of queues; nil if they are unknown
 	largeResponses  largeResponses      // the queues that have recently returned large responses
 	scrapes         atomic.Int64        // the scrapes of queue metrics in progress
 

@@ -35,6 +35,11 @@ func (s *Server) capError(target storedReporter, request *backend.Execute, kind 
 	if err != nil {
 		return nil // the slot rejects the command later
 	}
+	// A message that is replayed to its own queue counts there since its move began. If the cap stopped the move, such
+	// messages could fill the queue forever, because no consumer can receive them. The frontend has checked the cap.
+	if c.Transfer != nil && c.Transfer.Origin.Queue == c.Partition.Queue {
+		return nil
+	}
 	stored := target.Stored(c.Partition)
 	isMove := kind == budget.Move // the messages come from another queue
 	if reason := s.caps.Check(request.Slot, stored, isMove); reason != "" {

@@ -259,6 +259,16 @@ func (s *Set) Limits(account string) catalog.Limits {
 	return catalog.Limits{}
 }
 
+// QueueCap returns the bytes that a queue may store, or 0 if it has no cap.
+func (s *Set) QueueCap(account, name string) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if a := s.owners[catalog.IdentityID{Account: account}]; a != nil {
+		return a.Identity.Caps.OfQueue(name)
+	}
+	return 0
+}
+
 // Organisation returns the organisation of an account, or "" if it has none.
 func (s *Set) Organisation(account string) string {
 	s.mu.RLock()

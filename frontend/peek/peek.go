@@ -47,6 +47,8 @@ type Message struct {
 	Purged    bool      `json:"purged,omitempty"`
 	// Replayed says that the message was deleted before, and has been sent back.
 	Replayed bool `json:"replayed,omitempty"`
+	// Replaying says that a replay has taken the message, and that its destination has not stored it yet.
+	Replaying bool `json:"replaying,omitempty"`
 	// ReceiptHandle deletes the message, unless a consumer works on it.
 	ReceiptHandle string `json:"receipt_handle,omitempty"`
 	Body          string `json:"body"`

@@ -186,6 +186,9 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	peek.TakeRPC.Serve(p.server, server.ServeTake)
 	msgtrace.RPC.Serve(p.server, server.ServeTrace)
 	server.SetRateLimits(limits)
+	if known != nil {
+		server.SetCaps(known)
+	}
 	if c.Auth == "on" {
 		if known == nil {
 			return "", cli.Misconfigured("--auth on needs the --keyring that decrypts the secrets of access keys " +

@@ -56,6 +56,7 @@ const (
 	UnknownAttribute    Cause = "AttributeName"
 	FilterTooComplex    Cause = "too complex"
 	FilterHasManyKeys   Cause = "can not have more than"
+	CapReached          Cause = "has reached its cap" // AWS has no caps
 	missingTarget       Cause = "Dead letter target does not exist"
 	longDelay           Cause = "DelaySeconds must be >= 0 and <= "
 )

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/alecthomas/kong"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
-	"chasqui/node"
 )
 
 type replayCommand struct {
@@ -39,6 +37,9 @@ Each message keeps its ID, and FIFO message groups keep their order. A replayed 
 ones. So if the command is interrupted, repeat it: it sends nothing twice. It needs sqs:ReceiveMessage,
 sqs:DeleteMessage and sqs:SendMessage.
 
+If the destination reaches its storage cap, the command stops, unless consumers make space within a few seconds. The
+other messages stay among the deleted ones.
+
 Examples:
 
     chasqui msg replay payments.fifo --since 2026-01-31T12:00:00Z --until 2026-01-31T12:20:00Z --dry-run
@@ -50,6 +51,8 @@ Examples:
 type replayLine struct {
 	Selected int `json:"selected"`
 	Replayed int `json:"replayed"`
+	// Waiting counts further messages that have left the deleted ones, but have not reached their destination yet.
+	Waiting int `json:"waiting"`
 	// ReplayedBefore counts the messages that only --again would select.
 	ReplayedBefore int          `json:"replayed_before"`
 	Sample         []peekedLine `json:"sample"`
@@ -100,7 +103,7 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 		return err
 	}
 
-	line.Replayed, err = c.replay(g, inspector, selection.Addresses)
+	line.Replayed, line.Waiting, err = c.replay(g, inspector, selection.Addresses)
 	text := fmt.Sprintf("replayed %s to %s", cli.Count(line.Replayed, "message"), c.destination(inspector))
 	return errors.Join(cli.Show(g.Stdout, m.Output, line, nil, [][]string{{text}}), err, gaps)
 }
@@ -203,13 +206,15 @@ func (c *replayCommand) confirm(g *cli.Global, output string, messages int) erro
 	return err
 }
 
-// replay sends the messages back, and returns how many it has sent.
-func (c *replayCommand) replay(g *cli.Global, queue taker, addresses []peek.Address) (int, error) {
+// replay sends the messages back. It returns how many have arrived, and how many are still waiting for their
+// destination.
+func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector,
+	addresses []peek.Address) (arrived, waiting int, err error) {
 	ctx, release := cli.UntilSignal()
 	defer release()
 	progress, err := cli.NewProgress(g, "replayed")
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer progress.Stop()
 	r := replayer{
@@ -220,100 +225,22 @@ func (c *replayCommand) replay(g *cli.Global, queue taker, addresses []peek.Addr
 		r.rate = *c.Rate
 	}
 	err = r.run(ctx, addresses)
-	if err != nil && r.replayed > 0 {
+	switch {
+	case access.HasCause(err, access.CapReached):
+		err = fmt.Errorf("%w; the other messages stay among the deleted ones. Let consumers catch up, or raise the cap "+
+			"(chasqui account set --help), and then repeat the command", err)
+	case err != nil && r.replayed > 0:
 		err = fmt.Errorf("%w; repeat the command to replay the rest", err)
 	}
-	return r.replayed, errors.Join(err, progress.Clear())
-}
 
-const (
-	// replayPatience is how long a replay retries without progress, for example during a failover. It pauses for
-	// replayPause after each failure.
-	replayPatience = time.Minute
-	replayPause    = 500 * time.Millisecond
-)
-
-// replayer takes kept messages in order. A take can be repeated safely, so it retries after any temporary failure.
-type replayer struct {
-	queue taker
-	clock node.Clock
-	to    string
-	// rate bounds the messages per second, unless it is 0.
-	rate int
-	show func(replayed int) error
-
-	replayed int
-	// inDoubt has the messages that an attempt with an unknown outcome may have replayed.
-	inDoubt map[peek.Address]bool
-}
-
-func (r *replayer) run(ctx context.Context, pending []peek.Address) error {
-	r.inDoubt = map[peek.Address]bool{}
-	most := peek.TakeMax
-	if r.rate > 0 {
-		most = min(most, max(1, r.rate/batchesPerSecond))
+	waiting, waitErr := r.awaitArrival(ctx, addresses)
+	switch {
+	case waitErr != nil:
+		waitErr = cli.Unknown("some replayed messages may not have reached %s yet: %w", c.destination(queue), waitErr)
+	case waiting > 0:
+		waitErr = cli.Incomplete("still on the way to %s: %s, because a queue is full or unavailable; see chasqui status. "+
+			"Such messages arrive by themselves, unless the retention of %s ends first",
+			c.destination(queue), cli.Count(waiting, "message"), queue.Queue())
 	}
-	lastProgress := r.clock.Now()
-	for len(pending) > 0 {
-		began := r.clock.Now()
-		batch := pending[:min(len(pending), most)]
-		rest, err := r.take(context.WithoutCancel(ctx), batch) // see errInterrupted
-		settled := len(batch) - len(rest)
-		pending = pending[settled:]
-		copy(pending, rest)
-		if showErr := r.show(r.replayed); showErr != nil {
-			return showErr
-		}
-
-		var pause time.Duration
-		if r.rate > 0 && len(pending) > 0 {
-			pause = time.Duration(settled)*time.Second/time.Duration(r.rate) - node.Since(r.clock, began)
-		}
-		if settled > 0 {
-			lastProgress = r.clock.Now()
-		}
-		if err != nil {
-			code := cli.ExitCode(err, 0)
-			isTemporary := code == cli.ExitUnavailable || code == cli.ExitUnknown
-			if !isTemporary || node.Since(r.clock, lastProgress) >= replayPatience {
-				return err
-			}
-			pause = max(pause, replayPause)
-		}
-		if len(pending) > 0 && (ctx.Err() != nil || (pause > 0 && node.Wait(ctx, r.clock, pause) != nil)) {
-			return errInterrupted
-		}
-	}
-	return nil
-}
-
-// take replays one batch, and returns those of its messages that are still pending, in their order.
-func (r *replayer) take(ctx context.Context, batch []peek.Address) (rest []peek.Address, err error) {
-	outcomes, err := r.queue.Take(ctx, &peek.Take{Addresses: batch, Action: peek.Move, State: peek.Deleted, To: r.to})
-	if err != nil {
-		for _, address := range batch {
-			r.inDoubt[address] = r.inDoubt[address] || cli.ExitCode(err, 0) == cli.ExitUnknown
-		}
-		return batch, err
-	}
-	for i, outcome := range outcomes {
-		address := batch[i]
-		switch outcome.Status {
-		case peek.Done, peek.Gone: // a message that is gone has expired, or another replay has sent it
-			if outcome.Status == peek.Done || r.inDoubt[address] {
-				r.replayed++
-			}
-			delete(r.inDoubt, address)
-			continue
-		case peek.Unknown:
-			r.inDoubt[address] = true
-			err = cli.Unknown("message %s may or may not have been replayed: %s", address.ID, outcome.Reason)
-		case peek.Failed:
-			err = cli.Unavailable("message %s was not replayed: %s", address.ID, outcome.Reason)
-		case peek.Refused, peek.Skipped:
-			return append(rest, batch[i:]...), fmt.Errorf("message %s cannot be replayed: %s", address.ID, outcome.Reason)
-		}
-		rest = append(rest, address)
-	}
-	return rest, err
+	return r.replayed - waiting, waiting, errors.Join(err, waitErr, progress.Clear())
 }
