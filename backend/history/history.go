@@ -40,6 +40,10 @@ const (
 	Arrived
 	// Purged: the queue was purged.
 	Purged
+	// ReplayStarted: a replay took the message out of the deleted ones, and began move Number.
+	ReplayStarted
+	// Replayed: the message arrived at the destination of its replay. Number is as for Arrived.
+	Replayed
 )
 
 // Event is one moment in the life of a message. It has no pointers, and takes 64 bytes.
@@ -77,13 +81,15 @@ const (
 	NameMoved         Name = "moved"
 	NameArrived       Name = "arrived"
 	NamePurged        Name = "purged"
+	NameReplayStarted Name = "replay-started"
+	NameReplayed      Name = "replayed"
 	NameUnknown       Name = "unknown"
 )
 
 var names = map[Kind]Name{
 	Sent: NameSent, SentAgain: NameSentAgain, Received: NameReceived, Hidden: NameExtended, Deleted: NameDeleted,
 	DeleteRefused: NameDeleteRefused, DeadLettered: NameDeadLettered, Moved: NameMoved, Arrived: NameArrived,
-	Purged: NamePurged,
+	Purged: NamePurged, ReplayStarted: NameReplayStarted, Replayed: NameReplayed,
 }
 
 // Name returns the name of the event.
@@ -120,6 +126,10 @@ func (e *Event) String() string {
 		return "came from another queue"
 	case Purged:
 		return "removed by a purge"
+	case ReplayStarted:
+		return "taken out of the deleted messages for a replay"
+	case Replayed:
+		return "replayed"
 	default:
 		return fmt.Sprintf("event %d, unknown to this version", e.Kind)
 	}
@@ -219,6 +229,9 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		}
 	case queue.KindTake:
 		kinds := map[queue.TakeAction]Kind{queue.TakeDeadLetter: DeadLettered, queue.TakeMove: Moved}
+		if c.Take.States == queue.OnlyDeleted {
+			kinds[queue.TakeMove] = ReplayStarted
+		}
 		moves := result.MovesStarted // a retry has none
 		for i, code := range result.Codes[:min(len(result.Codes), len(c.Take.Messages))] {
 			switch m := &c.Take.Messages[i]; {
@@ -231,8 +244,13 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		}
 	case queue.KindTransfer:
 		for i := range c.Transfer.Messages {
+			m := &c.Transfer.Messages[i]
+			kind := Arrived
+			if m.IsReplay(c.Transfer.Origin, c.Partition) {
+				kind = Replayed
+			}
 			// The number of the move tells a message that comes back from a transfer that is repeated.
-			add(Arrived, c.Transfer.Messages[i].MessageID, 0, uint32(c.Transfer.Messages[i].Number))
+			add(kind, m.MessageID, 0, uint32(m.Number))
 		}
 	case queue.KindFetch:
 		for i := range result.Sent[:min(len(result.Sent), len(c.Fetch.Messages))] {
@@ -266,7 +284,7 @@ func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 	})
 	var life []Event
 	p.each(partition, func(e *Event) {
-		purged := e.Kind == Purged && len(life) > 0 && !life[len(life)-1].ends()
+		purged := e.Kind == Purged && len(life) > 0 && !life[len(life)-1].Ends()
 		if !purged && e.message != message && !slices.Contains(seqs, e.seq) {
 			return
 		}
@@ -296,9 +314,9 @@ func (p Pages) Forwarded(partition queue.PartitionID, prefixes []queue.Forwarded
 	return ids
 }
 
-// ends reports whether the message is not in the queue any more after this event.
-func (e *Event) ends() bool {
-	return e.Kind == Deleted || e.Kind == DeadLettered || e.Kind == Moved || e.Kind == Purged
+// Ends reports whether the message is not in the queue any more after this event.
+func (e *Event) Ends() bool {
+	return slices.Contains([]Kind{Deleted, DeadLettered, Moved, Purged, ReplayStarted}, e.Kind)
 }
 
 func (p Pages) each(partition queue.PartitionID, f func(e *Event)) {

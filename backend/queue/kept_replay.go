@@ -114,3 +114,15 @@ func (m *message) describeReplay(moved *Moved, nowMs int64) {
 		moved.Trail.Cause = m.trail.Cause
 	}
 }
+
+// IsReplay reports whether a transfer from one partition to another replays the message. Trail.Replayed alone does not
+// tell, because it stays set when the message later becomes a dead letter, is redriven or is restored.
+func (m *Moved) IsReplay(from, to PartitionID) bool {
+	if !m.Trail.Value().Replayed || from.FromBackup() {
+		return false
+	}
+	if m.SourceARN != "" { // a replayed dead letter keeps its source only if it returns to the dead-letter queue
+		return from.Queue == to.Queue
+	}
+	return m.SentMs != 0 // a redriven message has lost its time
+}

@@ -8,12 +8,14 @@ import (
 	"io"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/history"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/frontend/msgtrace"
@@ -69,6 +71,44 @@ func TestAnOrdinaryKeyFindsOutWhatHappenedToAnOrder(t *testing.T) {
 		require.Contains(d, d.Rejects(cli.ExitNotFound, "msg trace nowhere order=1"), "no queue or topic nowhere")
 		require.Contains(d, d.Said("msg trace mail.fifo order=4711"+billing), "not authorized")
 		require.Contains(d, d.Run("msg trace arn:aws:sns:us-east-1:000000000000:orders.fifo "+id), "mail.fifo")
+	})
+}
+
+func TestATraceTellsAReplayFromOtherMoves(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startQuietDev(d, "")
+		d.Run("queue create dead -a ChasquiKeepDeleted=1h")
+		d.Run("queue create q -a ChasquiKeepDeleted=1h --dlq dead --max-receives 1")
+		d.Run("queue create other")
+		id := anID.FindString(d.Run("msg send q hello"))
+		eventsIn := func(queue string) (kinds []history.Name) {
+			var events []msgtrace.Event
+			printed := d.Run("msg trace " + queue + " " + id + " -o json")
+			require.NoError(d, json.NewDecoder(strings.NewReader(printed)).Decode(&events), printed)
+			for _, e := range events {
+				if e.Queue == queue && !slices.Contains([]history.Name{"received", "deleted", "moved"}, e.Kind) {
+					kinds = append(kinds, e.Kind)
+				}
+			}
+			return kinds
+		}
+		deleteAndReplay := func(queue, flags string) {
+			require.Len(d, consumeAll(d, queue), 1)
+			d.Run("msg replay " + queue + " --yes --again --until " + time.Now().Format(time.RFC3339) + flags)
+		}
+
+		deleteAndReplay("q", "")
+		require.Regexp(d, `(?s)q +taken out of the deleted messages for a replay.*q +replayed`, d.Run("msg trace q "+id))
+		d.Run("msg receive q --visibility 0s")
+		awaitMessages(d, "dead", 1, func() { d.Run("msg receive q") })
+		deleteAndReplay("dead", "")
+		d.Run("dlq redrive dead")
+		deleteAndReplay("q", " --to other")
+
+		require.Equal(d, []history.Name{"sent", "replay-started", "replayed", "dead-lettered", "arrived", "replay-started"},
+			eventsIn("q"))
+		require.Equal(d, []history.Name{"arrived", "replay-started", "replayed"}, eventsIn("dead"))
+		require.Equal(d, []history.Name{"replayed"}, eventsIn("other"))
 	})
 }
 

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"chasqui/backend/history"
 	"chasqui/backend/partitions"
@@ -61,15 +60,10 @@ func (c *Console) life(q *pageRequest) (any, error) {
 		life = append(life, view)
 	}
 	in := ""
-	if len(moments) > 0 && !hasLeft(&moments[len(moments)-1].Event) {
+	if len(moments) > 0 && !moments[len(moments)-1].Ends() {
 		in = moments[len(moments)-1].Queue
 	}
 	return map[string]any{"life": life, "in": in}, nil
-}
-
-// hasLeft reports whether a message has left its queue with an event.
-func hasLeft(e *history.Event) bool {
-	return slices.Contains([]history.Kind{history.Deleted, history.Purged, history.Moved, history.DeadLettered}, e.Kind)
 }
 
 // lifeOf says in words what happened to a message.
@@ -79,11 +73,11 @@ func lifeOf(number int, e *history.Event) lifeView {
 		view.Request = e.Request.String()
 	}
 	switch e.Kind {
-	case history.Sent, history.SentAgain, history.Arrived:
+	case history.Sent, history.SentAgain, history.Arrived, history.Replayed:
 		view.Kind = "sent"
 	case history.Received:
 		view.Kind = "received"
-	case history.DeleteRefused, history.DeadLettered, history.Moved:
+	case history.DeleteRefused, history.DeadLettered, history.Moved, history.ReplayStarted:
 		view.Kind = "moved"
 	}
 	return view

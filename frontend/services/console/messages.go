@@ -199,7 +199,7 @@ func (c *Console) message(q *pageRequest) (any, error) {
 	}
 	for i := range events {
 		view.Life = append(view.Life, lifeOf(i, &events[i]))
-		view.Left = view.Gone && hasLeft(&events[i])
+		view.Left = view.Gone && events[i].Ends()
 	}
 	return view, nil
 }

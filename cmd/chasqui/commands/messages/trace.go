@@ -258,6 +258,8 @@ func latestEventOf(m *msgtrace.Copy) msgtrace.Event {
 		e.Kind, at = history.Deleted, m.Deleted
 	case m.Source != "":
 		e.Kind, at = history.Arrived, m.Arrived
+	case m.Replayed && m.Arrived.After(m.Sent): // a redrive after the replay would have renewed the time of the send
+		e.Kind, at = history.Replayed, m.Arrived
 	}
 	return msgtrace.Event{Time: at, Queue: m.Place, MessageID: m.ID, Kind: e.Name(), Text: e.String()}
 }

@@ -17,8 +17,8 @@ const PREVIEW_MAX = 300;
 
 // colours has the classes of the dots in a history, by the kinds of events.
 const colours = {
-  sent: 'sent', 'sent-again': 'sent', arrived: 'sent', received: 'received',
-  'delete-refused': 'moved', 'dead-lettered': 'moved', moved: 'moved',
+  sent: 'sent', 'sent-again': 'sent', arrived: 'sent', replayed: 'sent', received: 'received',
+  'delete-refused': 'moved', 'dead-lettered': 'moved', moved: 'moved', 'replay-started': 'moved',
 };
 
 /**
