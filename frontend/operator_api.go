@@ -99,7 +99,9 @@ func (s *Server) scanForOperator(ctx context.Context, record *catalog.Queue, req
 	if err != nil {
 		return nil, err
 	}
-	page := &peek.Page{Messages: make([]peek.Message, len(found.Messages)), Progress: found.Progress}
+	page := &peek.Page{
+		Messages: make([]peek.Message, len(found.Messages)), Now: s.host.QueueClock().Now().UTC(), Progress: found.Progress,
+	}
 	for i := range found.Messages {
 		page.Messages[i] = OperatorView(&found.Messages[i])
 	}

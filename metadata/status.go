@@ -52,6 +52,8 @@ type Status struct {
 	BackupMs int64
 	// BackupDestinations has the latest inspection results for the destinations of scheduled backups.
 	BackupDestinations []BackupDestination
+	// TimeAheadMs is how far tests have advanced the time of the queues and the catalog in "chasqui dev".
+	TimeAheadMs int64
 }
 
 // BackendsMax bounds Status.Backends. It allows all registered hosts, plus twice as many unregistered hosts that send
@@ -142,7 +144,8 @@ func (s *Status) Disagreement() string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	optional := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0, len(s.BackupDestinations) > 0)
+	withTimeAhead := s.TimeAheadMs != 0 && f.ReaderKnows(feature.AdvancedTime)
+	optional := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0, len(s.BackupDestinations) > 0, withTimeAhead)
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
@@ -165,6 +168,9 @@ func (s *Status) Fields(f *msgpack.Fields) {
 	}
 	if optional > 2 {
 		msgpack.Records(f, &s.BackupDestinations, catalog.BackupReportsMax)
+	}
+	if optional > 3 {
+		f.Int64(&s.TimeAheadMs)
 	}
 }
 

@@ -29,6 +29,14 @@ func (h Host) QueueClock() Clock {
 	return offsetClock{Clock: h.Clock, offset: h.TimeOffset}
 }
 
+// QueueTimeAhead returns how far QueueClock is ahead of Clock.
+func (h Host) QueueTimeAhead() time.Duration {
+	if h.TimeOffset == nil {
+		return 0
+	}
+	return h.TimeOffset.Get()
+}
+
 type offsetClock struct {
 	Clock
 	offset *TimeOffset

@@ -99,6 +99,8 @@ func (p *Progress) Add(next Progress) {
 // Page is the response to a Scan.
 type Page struct {
 	Messages []Message `json:"messages"`
+	// Now is the time of the queues, which a test may have advanced.
+	Now time.Time `json:"now,omitzero"`
 	Progress
 }
 

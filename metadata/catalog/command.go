@@ -104,6 +104,8 @@ type Command struct {
 	ReceiptKey [32]byte
 	// CooldownMs is how long after a deletion the name cannot be reused (CreateQueue), or how long after a purge another
 	// purge is rejected (MarkPurged). It is at most TombstoneKeep. 0 disables the cooldown.
+	//
+	// In SetIdentity, it is how long after their expiry the other keys of the owner are kept, without a limit.
 	CooldownMs int64
 	// Host is the host to register (RegisterHost).
 	Host Host
@@ -178,6 +180,8 @@ const (
 func (c *Command) Level() int {
 	// Newer features come first, so that a command with several features gets the highest level.
 	switch {
+	case c.Kind == KindSetIdentity && c.CooldownMs != 0:
+		return feature.AdvancedTime
 	case c.Kind == KindNoteKeyUses:
 		return feature.KeyUses
 	case c.Kind == KindTimeJump:

@@ -110,7 +110,7 @@ func (c *Catalog) setIdentity(command *Command) *Result {
 		next.CreatedMs = known.CreatedMs
 	} else {
 		next.CreatedMs = c.nowMs
-		if rejection := c.prepareNewIdentity(&next); rejection != nil {
+		if rejection := c.prepareNewIdentity(&next, c.nowMs-command.CooldownMs); rejection != nil {
 			return rejection
 		}
 	}
@@ -129,15 +129,16 @@ func (c *Catalog) setIdentity(command *Command) *Result {
 }
 
 // prepareNewIdentity returns a rejection if an identity cannot be created, or nil. For a new key, it also deletes the
-// expired keys of the same owner, so that applications which create temporary keys need not delete them.
-func (c *Catalog) prepareNewIdentity(next *Identity) *Result {
+// keys of the same owner that have expired by expiredMs, so that applications which create temporary keys need not
+// delete them.
+func (c *Catalog) prepareNewIdentity(next *Identity, expiredMs int64) *Result {
 	owner := next.owner()
 	if _, exists := c.Identity(owner); !exists && !next.isAccount() {
 		return &Result{Code: NoSuchIdentity, Detail: owner.String() + " does not exist"}
 	}
 	if next.Key != "" {
 		for _, key := range c.keysOf(owner) {
-			if key.ExpiresMs != 0 && key.ExpiresMs <= c.nowMs {
+			if key.ExpiresMs != 0 && key.ExpiresMs <= expiredMs {
 				c.dropIdentity(key)
 			}
 		}

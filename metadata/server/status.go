@@ -29,6 +29,7 @@ func (s *Server) status() *metadata.Status {
 	now := s.host.Clock.Now()
 	s.refreshProblems(now) // so that the problems are as recent as the rest of the status
 	status := &metadata.Status{
+		TimeAheadMs:    s.host.QueueTimeAhead().Milliseconds(),
 		AnsweredBy:     s.cfg.HostID,
 		ExpectBackends: s.cfg.ExpectBackends,
 		Queues:         v.queues,

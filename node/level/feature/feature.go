@@ -70,4 +70,6 @@ const (
 	Reservations = 13
 	// KeptMessages lets a queue keep its deleted messages, and commands and messages name who has handled them.
 	KeptMessages = 13
+	// AdvancedTime tells the catalog and commands how far a test has advanced the time of the queues.
+	AdvancedTime = 13
 )

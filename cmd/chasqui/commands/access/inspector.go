@@ -98,6 +98,17 @@ func (in *Inspector) Scan(ctx context.Context, request *peek.Scan) (*peek.Page, 
 	return page, nil
 }
 
+// Now returns the time by which the service dates messages. It differs from the time of this machine if a test has
+// advanced it, or if a clock is wrong.
+func (in *Inspector) Now(ctx context.Context) (time.Time, error) {
+	// Every page has the time. This one costs little, because moving messages are few and never on disk.
+	page, err := in.Scan(ctx, &peek.Scan{Filter: peek.Filter{State: peek.Moving}, Limit: 1, Brief: true})
+	if err != nil {
+		return time.Time{}, err
+	}
+	return page.Now, nil
+}
+
 // Take takes messages, and returns the outcome of each. The caller must ask again for those that are peek.Postponed.
 // The error has the code cli.ExitUnknown if messages may have been taken nevertheless.
 func (in *Inspector) Take(ctx context.Context, request *peek.Take) ([]peek.Outcome, error) {

@@ -52,9 +52,13 @@ func milliseconds(at time.Time, otherwise int64) int64 {
 // Run shows the audit trail of an account.
 func (c *auditCommand) Run(g *cli.Global) error {
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		now := admin.Host.Clock.Now()
+		status, err := admin.Client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		now := admin.Host.Clock.Now().Add(time.Duration(status.TimeAheadMs) * time.Millisecond)
 		since, until := milliseconds(c.Since.Time(now), 0), milliseconds(c.Until.Time(now), math.MaxInt64)
-		events, err := events(ctx, admin, c.Account)
+		events, err := events(ctx, admin, status, c.Account)
 		if err != nil {
 			return err
 		}
@@ -73,11 +77,8 @@ func (c *auditCommand) Run(g *cli.Global) error {
 }
 
 // events returns the events of an account in order. The managers of a cell have those about its backend hosts.
-func events(ctx context.Context, a *access.Admin, account string) (all []*catalog.Event, err error) {
-	status, err := a.Client.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
+func events(ctx context.Context, a *access.Admin, status *metadata.Status,
+	account string) (all []*catalog.Event, err error) {
 	clients := []*metadata.Client{a.Client}
 	for i := range status.Cells {
 		if len(status.Cells[i].Members) > 0 {

@@ -92,7 +92,16 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 	}
 	defer progress.Stop()
 
-	now := progress.Clock().Now()
+	var now time.Time
+	if c.Since.IsRelative() || c.Until.IsRelative() {
+		now, err = inspector.Now(ctx)
+		if errors.Is(err, access.ErrOtherService) {
+			return cli.Misused("--since and --until: %w", err)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	filter := peek.Filter{Text: c.Grep, Since: c.Since.Time(now), Until: c.Until.Time(now)}
 	if err := checkTimeRange(filter.Since, filter.Until); err != nil {
 		return err

@@ -144,7 +144,11 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 		return nil, err
 	}
 	defer progress.Stop()
-	now := progress.Clock().Now()
+	ctx := context.Background()
+	now, err := inspector.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
 	replay := peek.Replay{
 		Filter: peek.Filter{Text: c.Grep, DeletedSince: c.Since.Time(now), DeletedUntil: c.Until.Time(now), DeletedBy: c.By},
 		Again:  c.Again,
@@ -156,7 +160,6 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 		return nil, cli.Misused("--again needs --until: %w", err)
 	}
 
-	ctx := context.Background()
 	show := showSearch(progress, 0)
 	selection, err := replay.Select(ctx, inspector, inspector.Queue(), func(p *peek.Progress) error {
 		return show(p.Examined)

@@ -54,19 +54,10 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 		return err
 	}
 	defer host.Tasks.Stop()
-	to, now := c.To, host.Clock.Now()
-	if at, ok := cli.UnixTime(to); ok {
-		to = at.UTC().Format(time.RFC3339)
-	} else if ago, err := cli.ParseDuration(to); err == nil {
-		to = now.Add(-ago).UTC().Format(time.RFC3339)
-	}
-	place, err := catalog.ParseLogPosition(to)
-	switch {
-	case err != nil || to == "":
-		return cli.Misused("--to %s: expected earliest, latest, a time such as 2026-01-31T12:00:00Z, "+
-			"or a duration before now such as 1h", c.To)
-	case to != catalog.PositionLatest && place > now.Add(time.Minute).UnixMilli():
-		return cli.Misused("--to %s: this time is in the future; use latest to start with the next new message", c.To)
+	now := host.Clock.Now()
+	to, _, err := c.position(now) // reports a mistake without a request
+	if err != nil {
+		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
@@ -75,10 +66,41 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 	if err != nil {
 		return err
 	}
+	if to != catalog.PositionEarliest && to != catalog.PositionLatest {
+		// A test may have advanced the time of the queues. But a seek must also work for a user who may not scan the
+		// queue, and with a frontend that cannot, so the time of this machine is the fallback.
+		if queueTime, err := connection.Inspect(*url).Now(ctx); err == nil {
+			now = queueTime
+		}
+		var place int64
+		to, place, err = c.position(now)
+		if err != nil {
+			return err
+		}
+		if place > now.Add(time.Minute).UnixMilli() {
+			return cli.Misused("--to %s: this time is in the future; use latest to start with the next new message", c.To)
+		}
+	}
 	if _, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url,
 		Attributes: map[string]string{ourPrefix + "Seek": to}}); err != nil {
 		return connection.Explain("seek in "+access.QueueName(*url), err)
 	}
 	return cli.Show(g.Stdout, l.Output, map[string]string{"queue": access.QueueName(*url), "to": to}, nil,
 		[][]string{{access.QueueName(*url) + " continues at " + to}})
+}
+
+// position returns --to as a value of the attribute ChasquiSeek, and as the result of catalog.ParseLogPosition.
+func (c *logSeekCommand) position(now time.Time) (to string, place int64, err error) {
+	to = c.To
+	if at, ok := cli.UnixTime(to); ok {
+		to = at.UTC().Format(time.RFC3339)
+	} else if ago, err := cli.ParseDuration(to); err == nil {
+		to = now.Add(-ago).UTC().Format(time.RFC3339)
+	}
+	place, err = catalog.ParseLogPosition(to)
+	if err != nil || to == "" {
+		return "", 0, cli.Misused("--to %s: expected earliest, latest, a time such as 2026-01-31T12:00:00Z, "+
+			"or a duration before now such as 1h", c.To)
+	}
+	return to, place, nil
 }
