@@ -63,7 +63,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 		return text, nil
 	}
 
-	uniqueIDs, err := s.lookUpPrincipals(ctx, parsed)
+	uniqueIDs, err := s.lookUpPrincipals(ctx, account, parsed)
 	if err != nil {
 		return "", err
 	}
@@ -106,8 +106,12 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 }
 
 // lookUpPrincipals returns the unique IDs of the principals that a policy names. Those that do not exist get no entry.
-func (s *Server) lookUpPrincipals(ctx context.Context, parsed *policy.Policy) (map[catalog.IdentityID]string, error) {
-	uniqueIDs := map[catalog.IdentityID]string{}
+//
+// owner is the account of the policy's queue or topic. It counts as existing even without a record: a new server
+// creates its declared queues before an operator creates the account with its first access key.
+func (s *Server) lookUpPrincipals(ctx context.Context, owner string,
+	parsed *policy.Policy) (map[catalog.IdentityID]string, error) {
+	uniqueIDs := map[catalog.IdentityID]string{{Account: owner}: ""}
 	for _, p := range parsed.Principals() {
 		found, err := s.findIdentity(ctx, p.Account, p.User)
 		if err != nil {

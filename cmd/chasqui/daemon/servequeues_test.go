@@ -4,6 +4,7 @@ package daemon_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -60,6 +61,26 @@ func TestServeHasItsDeclaredQueuesWhenItIsReady(t *testing.T) {
 		d.Restart("alone", "")
 		awaitReadyz(d, "127.0.0.1")
 		require.Contains(d, d.Run("queue show jobs"), "77", "readiness waits until the name is free")
+	})
+}
+
+func TestADeclaredPolicyMayNameTheOwnAccountAtTheFirstStart(t *testing.T) {
+	const own, unknown = "123456789012", "111122223333"
+	const declaration = `
+  %s:
+    policy:
+      Statement: [{Effect: Allow, Principal: {AWS: "arn:aws:iam::%s:root"}, Action: "sqs:SendMessage", Resource: "*"}]`
+	drill.Run(t, "", func(d *drill.Drill) {
+		writeText(d, "queues.yaml",
+			"queues:"+fmt.Sprintf(declaration, "own", own)+fmt.Sprintf(declaration, "foreign", unknown))
+		d.Start("machine", aloneWithAdmin+" --queues queues.yaml --account "+own)
+		awaitReadyz(d, "127.0.0.1")
+
+		d.Run("key create --root --file key --data data --account " + own)
+		key := drill.KeyIn(d.Read("key"))
+		asRoot := " --endpoint " + drill.Endpoint + " --access-key " + key[0] + " --secret-key " + key[1]
+		require.Contains(d, d.Run("queue show own"+asRoot), "arn:aws:iam::"+own+":root")
+		require.NotContains(d, d.Run("queue ls"+asRoot), "foreign")
 	})
 }
 
