@@ -94,7 +94,7 @@ func (f *Folder) Unused() error {
 		return err
 	}
 	if len(names) > 0 {
-		return fmt.Errorf("the directory %s is not empty: each backup needs its own folder", f.name)
+		return fmt.Errorf("the directory %s is not empty: each backup needs its own directory", f.name)
 	}
 	return nil
 }

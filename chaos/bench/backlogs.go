@@ -149,7 +149,7 @@ func (o *Backlogs) judge(s *shape, r, smaller *backlogResult) error {
 	atMost("messages took", r.counted, r.limit+overdraft)
 	if s.bodyBytes >= 1<<10 && s.limitedBy != "disk" {
 		if r.written <= r.entered/2 {
-			broken = append(broken, errors.New("writes are not counted: set TMPDIR to a folder on a disk"))
+			broken = append(broken, errors.New("writes are not counted: set TMPDIR to a directory on a disk"))
 		}
 		most := writesMax*r.entered + requestBytes*r.requests
 		if r.entered < journalAhead {

@@ -45,16 +45,17 @@ func (h *Host) ReplacedBy(other *Host) bool {
 // Refusal returns the message that rejects a host because its data directory is not the registered one. h is the
 // registration, and incarnation identifies the other directory. The message also says what the operator can do.
 func (h *Host) Refusal(incarnation uint64) string {
-	return fmt.Sprintf("host %s is registered with data folder %016x and came back with %016x: "+
-		"its data folder was emptied, replaced or belongs to another host, and it may have voted before; "+
-		"restore its data folder, or, if that is lost, start the host on an empty one with --rejoin, "+
+	return fmt.Sprintf("host %s is registered with data directory %016x and came back with %016x: "+
+		"its data directory was emptied, replaced or belongs to another host, and it may have voted before; "+
+		"restore its data directory, or, if that is lost, start the host on an empty one with --rejoin, "+
 		"or give it a host id of its own", h.ID, h.Incarnation, incarnation)
 }
 
 // Refusal returns the message for a removed host that tries to register again with its old data directory.
 func (h *HostState) Refusal() string {
 	return fmt.Sprintf("host %s was removed from the cluster: end its process. To use the machine again, start the host "+
-		"on an empty data folder. If the host was given up, keep the old one: chasqui export reads its messages", h.HostID)
+		"on an empty data directory. If the host was given up, keep the old one: chasqui export reads its messages",
+		h.HostID)
 }
 
 // assignSlots records the initial hosts of each slot. If ring is not nil, it also spreads the queue records over the

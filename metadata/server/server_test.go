@@ -65,7 +65,7 @@ func TestAHostMayChangeItsAddressButNotItsFolder(t *testing.T) {
 		answer := c.beat(impostor)
 		require.Equal(t, metadata.RegistrationRefused, answer.Registration)
 		require.Contains(t, answer.Message,
-			"host backend-1 is registered with data folder 0000000000000065 and came back with 00000000000003e7")
+			"host backend-1 is registered with data directory 0000000000000065 and came back with 00000000000003e7")
 		synctest.Wait()
 		require.Equal(t, "elsewhere:1", c.servers[0].ownCellTopology().Hosts[1].Address)
 

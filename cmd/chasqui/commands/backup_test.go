@@ -49,7 +49,8 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "monday")
 	made := drill.RunCommand(t, "backup "+folder+" --data "+first.Data)
 	require.Contains(t, made, " and 11 queues in "+folder)
-	require.Contains(t, drill.RunCommand(t, "backup "+folder+" --data "+first.Data), "is not empty")
+	require.Contains(t, drill.RunCommand(t, "backup "+folder+" --data "+first.Data),
+		"is not empty: each backup needs its own directory")
 	require.Contains(t, drill.RunCommand(t, "restore "+folder+" --early --data "+first.Data), "already has queues")
 	require.Contains(t, drill.RunCommand(t, "restore "+folder+" --early --again --data "+first.Data),
 		"none of them comes from this backup")

@@ -73,7 +73,7 @@ var changes = map[string]Change{
 	"msg move":      {alone: true, proceeds: true},
 	"move start":    {alone: true}, "move end": {alone: true}, "move back": {alone: true},
 
-	"backup":  {refusals: []string{"each backup needs its own folder"}},
+	"backup":  {refusals: []string{"is not empty: each backup needs"}},
 	"restore": {refusals: []string{"Use --again"}},
 }
 
