@@ -155,8 +155,10 @@ func arrive(t *testing.T) *newcomer {
 	require.NoError(t, os.MkdirAll(filepath.Join(n.dir, "bin"), 0o755))
 	require.NoError(t, os.Symlink(binary, filepath.Join(n.dir, "bin", "chasqui")))
 	require.NoError(t, os.CopyFS(filepath.Join(n.dir, "examples"), os.DirFS("../examples")))
-	// This test imports the product's packages, which the newcomer's own project does not have.
-	require.NoError(t, os.Remove(filepath.Join(n.dir, "examples", "consumer", "consumer_test.go")))
+	// These tests import the product's packages, which the newcomer's own project does not have.
+	for _, name := range []string{"consumer/consumer_test.go", "lambda/adapter_test.go"} {
+		require.NoError(t, os.Remove(filepath.Join(n.dir, "examples", name)))
+	}
 	for _, name := range []string{"go.mod", "go.sum"} {
 		content, err := os.ReadFile(filepath.Join("..", name))
 		require.NoError(t, err)

@@ -53,8 +53,12 @@ func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 	status := run(released, "status")
 	assert.Contains(t, status, "full is paused")
 	assert.Contains(t, status, "NOTICE topic-unheard")
-	for _, line := range []string{"top", "queue ls --counts", "queue show full", "dlq ls", "msg peek dead",
+	for _, line := range []string{"top", "queue ls --counts", "queue show full", "dlq ls",
 		"topic show heard", "usage", "audit", "account ls"} {
 		assert.NotRegexp(t, "too old|msgpack", run(released, line), line)
 	}
+	// The changelog says that a peek needs the new command. The old one must fail, and say so.
+	said, err := try(released, "msg peek dead")
+	assert.Error(t, err)
+	assert.Contains(t, said, "this chasqui command is older than the frontend")
 }
