@@ -268,8 +268,9 @@ func TestCompletionOffersNoCommands(t *testing.T) {
 // TestASignalThatComesTwice: the answer to a receive under way is printed, although timeout(1) sends each signal twice.
 func TestASignalThatComesTwice(t *testing.T) {
 	asked, interrupted := make(chan struct{}), make(chan struct{})
+	noteRequest := sync.OnceFunc(func() { close(asked) }) // a busy command may ask again before it notices the signal
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		close(asked)
+		noteRequest()
 		<-interrupted
 		_, _ = io.WriteString(w, `{"Messages": [{"MessageId": "1", "ReceiptHandle": "2", "Body": "precious"}]}`)
 	}))
@@ -277,18 +278,20 @@ func TestASignalThatComesTwice(t *testing.T) {
 	answer := sync.OnceFunc(func() { close(interrupted) })
 	defer answer()
 	var out, errors nodetest.Output
-	command := programFor(t, "msg", "receive", service.URL+"/0/q", "-n", "100", "--endpoint", service.URL)
+	command := programFor(t, "msg", "receive", service.URL+"/0/q", "-n", "1000000", "--endpoint", service.URL)
 	command.Stdout, command.Stderr = &out, &errors
 	require.NoError(t, command.Start())
 	<-asked
-	ended := make(chan error, 1)
-	go func() { ended <- command.Wait() }()
-	require.Never(t, func() bool {
-		return command.Process.Signal(os.Interrupt) != nil || len(ended) > 0
-	}, 300*time.Millisecond, 50*time.Millisecond, "a signal ended the command at once")
+	// The signals are apart, because the kernel merges pending ones. None is sent late, when it would be a second Ctrl-C.
+	ticker := time.NewTicker(50 * time.Millisecond)
+	defer ticker.Stop()
+	require.NoError(t, command.Process.Signal(os.Interrupt))
+	for began := time.Now(); time.Since(began) < 300*time.Millisecond; <-ticker.C {
+		require.NoError(t, command.Process.Signal(os.Interrupt))
+	}
 	answer()
-	require.Error(t, <-ended)
-	require.Contains(t, out.String(), "precious")
+	require.Error(t, command.Wait())
+	require.Contains(t, out.String(), "precious", "a signal ended the command at once")
 	require.Contains(t, errors.String(), "interrupted")
 }
 

@@ -14,12 +14,17 @@ import (
 // process and to its group.
 const echo = time.Second
 
-// UntilSignal returns a context that ends with the first SIGTERM or SIGINT. A moment after that, or after release,
-// signals have their usual effect: a second Ctrl-C ends the process at once.
+// UntilSignal returns a context that ends with the first SIGTERM or SIGINT. A moment after that signal, or after
+// release if there was none, signals have their usual effect: a second Ctrl-C ends the process at once.
 func UntilSignal() (ctx context.Context, release func()) {
-	ctx, release = signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-	context.AfterFunc(ctx, func() { time.AfterFunc(echo, release) })
-	return ctx, release
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	context.AfterFunc(ctx, func() { time.AfterFunc(echo, stop) })
+	return ctx, func() {
+		// A command may finish between a signal and its echo. The echo must not kill it before it has printed its error.
+		if ctx.Err() == nil {
+			stop()
+		}
+	}
 }
 
 // Hangups returns a channel that receives each SIGHUP, by which an operator asks a process to read its files again.
