@@ -217,9 +217,12 @@ func TestJournalsAreDamaged(t *testing.T) {
 	journal := func(host string) string { return filepath.Join(c.Dir, host, "journal", "seg-000001.wal") }
 	used := func(host string) int { return len(strings.TrimRight(contents(t, journal(host)), "\x00")) }
 	damaged := map[string]int{"backend-1": 0, "backend-2": 0}
+	bodies := []string{"before", "after"}
 	for _, host := range []string{"backend-1", "backend-2"} {
 		begin := used(host)
-		done(t, c, "", "msg", "send", "orders", host+filler.Text(50_000))
+		body := host + filler.Text(50_000)
+		bodies = append(bodies, body)
+		done(t, c, "", "msg", "send", "orders", body)
 		damaged[host] = (begin + used(host)) / 2 // which is in the body
 	}
 	done(t, c, "", "msg", "send", "orders", "after") // damage to the last frame would look like a torn write
@@ -248,8 +251,8 @@ func TestJournalsAreDamaged(t *testing.T) {
 		peeked, err = operator(t, c, "", "msg", "peek", "orders")
 		return err == nil
 	})
-	for _, message := range []string{"before", "backend-1..", "backend-2..", "after"} {
-		require.Contains(t, peeked, message)
+	for _, body := range bodies {
+		require.Contains(t, peeked, body)
 	}
 	require.NoError(t, os.Rename(filepath.Join(c.Dir, "backend-2"), filepath.Join(c.Dir, "backend-2.old")))
 	rejoin(t, c, "backend-2")
