@@ -215,7 +215,7 @@ func (h *testHost) withTimeout(timeout time.Duration) (context.Context, context.
 type testCluster struct {
 	cfg     Config
 	network nodetest.MemoryNetwork
-	far     bool // a round trip takes farTrip
+	far     atomic.Bool // a round trip takes farTrip
 
 	mu    sync.Mutex // guards hosts while some run
 	hosts []*testHost
@@ -266,11 +266,12 @@ func (h *testHost) start() {
 	if h.fail != nil {
 		host.Fail = h.fail
 	}
-	delay := latency
-	if h.cluster.far {
-		delay = farTrip / 2
-	}
-	h.network = &nodetest.FaultyNetwork{Network: host.Network, ReceiveDelay: func(string) time.Duration { return delay }}
+	h.network = &nodetest.FaultyNetwork{Network: host.Network, ReceiveDelay: func(string) time.Duration {
+		if h.cluster.far.Load() {
+			return farTrip / 2
+		}
+		return latency
+	}}
 	host.Network = h.network
 	if h.fault != "" { // its panic must not fail the test
 		host.Log = slog.New(slog.DiscardHandler)

@@ -62,7 +62,7 @@ func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			c, holdLeader := layFarCluster(t), test.holdLeader
-			c.far = test.far
+			c.far.Store(test.far)
 			for _, h := range c.hosts {
 				h.disk = newHeldDisk()
 			}

@@ -25,8 +25,9 @@ const (
 	// wanRoundTrip is the round trip from which a follower counts as far away. The hosts need about this long to
 	// process an entry, so with a shorter round trip there is little to gain from overlapping.
 	wanRoundTrip = 500 * time.Microsecond
-	// A slow heartbeat raises the estimate of a round trip by at most the fraction 1/roundTripInertia of that estimate.
-	roundTripInertia = 16
+	// roundTripSamples is how many heartbeats the estimate of a round trip covers. By default, they span two seconds or
+	// a little more.
+	roundTripSamples = 16
 	// pipelineDepth is how many appends to one follower can wait for their responses.
 	pipelineDepth = 64
 	// predecessorWait is how long a follower holds back an append that has overtaken its predecessor.
@@ -56,19 +57,36 @@ func (t *transport) pipelineRoundTrip() time.Duration {
 	return roundTrip
 }
 
+// roundTripFilter estimates the network round trip to a follower. Load on the hosts can only make heartbeats slower, so
+// the estimate is the fastest of the recent heartbeats (a windowed minimum). It falls at once. If the route becomes
+// longer, by whatever factor, it follows after roundTripSamples heartbeats.
+type roundTripFilter struct {
+	samples [roundTripSamples]time.Duration // a ring buffer
+	count   int                             // of all samples so far
+}
+
+func (f *roundTripFilter) add(took time.Duration) {
+	f.samples[f.count%roundTripSamples] = took
+	f.count++
+}
+
+// estimate returns 0 before the first sample.
+func (f *roundTripFilter) estimate() time.Duration {
+	if f.count == 0 {
+		return 0
+	}
+	return slices.Min(f.samples[:min(f.count, roundTripSamples)])
+}
+
 // recordRoundTrip updates the estimated round trips to a follower and to a quorum, after a heartbeat took the given
-// time. Load on the hosts can only make heartbeats slower, so the fastest recent heartbeat is the best estimate for the
-// network. The estimate therefore falls at once, and rises slowly.
+// time.
 func (t *transport) recordRoundTrip(id MemberName, took time.Duration) {
 	voters := t.logs.members.latest().Voters
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[id]
-	if p.roundTrip > 0 {
-		// The added microsecond lets even a tiny estimate grow.
-		took = min(took, p.roundTrip+p.roundTrip/roundTripInertia+time.Microsecond)
-	}
-	p.roundTrip = took
+	p.heartbeats.add(took)
+	p.roundTrip = p.heartbeats.estimate()
 	t.peers[id] = p
 
 	// The round trip to a quorum is that of the slowest voter in the fastest quorum.

@@ -20,7 +20,7 @@ const farTrip = 10 * time.Millisecond
 // layFarCluster is layTestCluster with three hosts that are far from each other.
 func layFarCluster(t *testing.T) *testCluster {
 	c := layTestCluster(t, 3, testConfig())
-	c.far = true
+	c.far.Store(true)
 	return c
 }
 
@@ -73,6 +73,34 @@ func TestEntriesOverlapWhileAFollowerIsDown(t *testing.T) {
 	})
 }
 
+// A link between data centers fails over to a much longer route.
+func TestEntriesOverlapSoonAfterTheNetworkHasBecomeFar(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t)
+		c.far.Store(false)
+		leader := c.startAll(t)
+		c.far.Store(true)
+		heartbeatIntervalMax := c.cfg.HeartbeatTimeout*3/10 + farTrip
+		time.Sleep((roundTripSamples + 1) * heartbeatIntervalMax)
+		_, median := leader.stream(t, 0, 300)
+		require.LessOrEqual(t, median, farTrip*12/10)
+	})
+}
+
+func TestOneFastHeartbeatAmongSlowOnesShowsThatTheNetworkIsNear(t *testing.T) {
+	const fast, slow = 100 * time.Microsecond, 20 * time.Millisecond
+	var filter roundTripFilter
+	require.Zero(t, filter.estimate())
+	filter.add(slow)
+	require.Equal(t, slow, filter.estimate())
+	filter.add(fast)
+	for range roundTripSamples {
+		require.Equal(t, fast, filter.estimate())
+		filter.add(slow)
+	}
+	require.Equal(t, slow, filter.estimate())
+}
+
 // Heartbeats of busy hosts on loopback take more than wanRoundTrip.
 func TestEntriesDoNotOverlapOnBusyHosts(t *testing.T) {
 	require.False(t, waitsForNetwork(5*time.Millisecond, 2*wanRoundTrip))
@@ -83,7 +111,7 @@ func TestEntriesDoNotOverlapOnBusyHosts(t *testing.T) {
 func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := layFarCluster(t)
-		c.far = false
+		c.far.Store(false)
 		require.Zero(t, c.startAll(t).replica.currentRaft().transport.pipelineRoundTrip())
 	})
 }

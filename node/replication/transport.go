@@ -70,7 +70,8 @@ type peerProgress struct {
 	contact time.Time  // when the follower last responded
 	space   SpaceState // how full the follower's disk is
 
-	roundTrip time.Duration // estimated from heartbeats; 0 before the first response
+	heartbeats roundTripFilter // how long the latest heartbeats took
+	roundTrip  time.Duration   // the estimate from these heartbeats; 0 before the first response
 }
 
 var (
