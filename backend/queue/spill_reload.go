@@ -263,7 +263,18 @@ func (s *State) NextReload(id PartitionID) (PendingReload, bool) {
 // one entry per segment, consumers would get only one segment per Raft round trip. All segments together have about
 // messagesMax messages. That limit does not apply while a split is pending, because the split needs all segments and
 // blocks the partition's clients meanwhile.
-func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingReload) {
+func (s *State) EarlyReloads(id PartitionID, messagesMax int) []PendingReload {
+	return s.earlyReloads(id, max(messagesMax, headersAhead))
+}
+
+// EarlyReloadsForOneReceive is EarlyReloads for a partition that may not load ahead of its consumers. It adds segments
+// only if they are so small that several fit into one receive. Otherwise each would cost three Raft entries: its
+// reload, a nearly empty receive, and a delete.
+func (s *State) EarlyReloadsForOneReceive(id PartitionID) []PendingReload {
+	return s.earlyReloads(id, BatchMax)
+}
+
+func (s *State) earlyReloads(id PartitionID, messagesMax int) (early []PendingReload) {
 	p := s.partition(id)
 	if p == nil || p.spilledMain == nil {
 		return nil
@@ -283,7 +294,7 @@ func (s *State) EarlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 		if len(seg.pins()) == 0 { // otherwise seg.bytes includes bodies in other segments
 			countedBytes += seg.bytes
 		}
-		enoughMessages := messages > max(messagesMax, headersAhead) && !p.splitNeedsMemory()
+		enoughMessages := messages > messagesMax && !p.splitNeedsMemory()
 		if enoughMessages || bytes > reloadBytesMax || countedBytes > reloadCountedBytesMax {
 			return false
 		}

@@ -26,6 +26,9 @@ const (
 	reloadsMax = 64
 	// tenantReloadsMax bounds the segments of tenants that one partition reloads in one round.
 	tenantReloadsMax = 8
+	// reloadRoundBytesMin is how much memory a round may take even if the budget's step is smaller. It is enough for the
+	// headers of one receive, and far less than a single full segment takes.
+	reloadRoundBytesMin = queue.BatchMax * queue.HeaderBytes
 )
 
 // backlog is the state of the tasks that spill and reload messages. It is not replicated. Slot.mu guards it. (The
@@ -116,9 +119,12 @@ func (s *Slot) neededReloads(id queue.PartitionID, tenantsMax int, withEarly boo
 		if next, ok := s.state.NextReload(id); ok {
 			reloads = append(reloads, next)
 		}
-		if withEarly && segmentsAhead > 0 {
-			messages := s.limits.Budget.Plan().ReloadAtOnce(id.Queue, s.limits.SegmentMessages)
+		switch {
+		case withEarly && segmentsAhead > 0:
+			messages := plan.ReloadAtOnce(id.Queue, s.limits.SegmentMessages)
 			reloads = append(reloads, s.state.EarlyReloads(id, messages)...)
+		case withEarly && plan.HasSpareMemory(id.Queue, queue.BatchMax):
+			reloads = append(reloads, s.state.EarlyReloadsForOneReceive(id)...)
 		}
 	}
 	return reloads
@@ -185,7 +191,7 @@ func (s *Slot) segmentsToReload() (reloads []queue.PendingReload) {
 // withinBudgetStep shortens a list of reloads. It cuts the list after the reload that uses up the budget's step, which
 // is how much memory a slot may take before it must report its size again.
 func (s *Slot) withinBudgetStep(reloads []queue.PendingReload) []queue.PendingReload {
-	bytesLeft := s.limits.Budget.Step()
+	bytesLeft := max(s.limits.Budget.Step(), reloadRoundBytesMin)
 	for i := range reloads {
 		bytesLeft -= reloads[i].Memory()
 		if bytesLeft <= 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node/level"
 	"chasqui/node/memdisk"
@@ -60,6 +61,43 @@ func TestNothingSpillsThatConsumersDrain(t *testing.T) {
 		require.NoError(t, err)
 		require.Less(t, open(), waiting)
 	})
+}
+
+// A slot that is far above its share of waiting messages loads nothing ahead, but still enough for one receive.
+func TestTinySegmentsShareAReloadWhileTheSlotIsFarAboveItsShare(t *testing.T) {
+	for _, c := range []struct{ segmentMessages, reloads int }{{1, 10}, {3, 3}, {8, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startAlone(t)
+			synctest.Wait()
+			s.mu.Lock()
+			s.limits.SegmentMessages = c.segmentMessages
+			s.mu.Unlock()
+			s.fillUp(t, 200)
+			// These receives bypass the slot, so they take the resident messages and start no reload.
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
+				Receive: &queue.Receive{Max: queue.BatchMax, VisibilityMs: 60_000}}
+			for s.state.ReceivableInMemory(partition, 0) > 0 {
+				require.NotEmpty(t, s.state.ApplyCommand(s.replica.NowMs(), &receive).Messages)
+			}
+
+			s.backlog.waiting = 2 * s.backlog.waitingShare
+			require.True(t, s.backlog.isFarAboveShare())
+			const withEarly = true
+			require.Len(t, s.neededReloads(partition, tenantReloadsMax, withEarly), c.reloads)
+		})
+	}
+}
+
+func TestTinySegmentsShareAReloadHoweverSmallTheStepIs(t *testing.T) {
+	const memoryLimit = 32 << 10
+	s := &Slot{limits: Backlog{Budget: budget.New(memoryLimit)}}
+	require.Less(t, s.limits.Budget.Step(), int64(queue.HeaderBytes))
+	tiny := queue.PendingReload{Segment: queue.Segment{Messages: 1}}
+	require.Len(t, s.withinBudgetStep(slices.Repeat([]queue.PendingReload{tiny}, 64)), queue.BatchMax)
+	full := queue.PendingReload{Segment: queue.Segment{Messages: queue.SegmentMessagesMax}}
+	require.Len(t, s.withinBudgetStep([]queue.PendingReload{full, full}), 1)
 }
 
 // fillUp makes a queue with so many messages, of which most go to the disk.
