@@ -108,6 +108,9 @@ func (r *textReader) readDistance(words []string) (err error) {
 	if d.OneWay, err = time.ParseDuration(words[min(1, len(words)-1)]); err != nil {
 		return errors.New(`"distance" needs a time first, with its unit, as in "distance 40ms zone-1 from zone-2"`)
 	}
+	if t := &r.Topology; t.VIPs == 0 && !t.Together {
+		t.Zoned = true // as in docs/data-centers.md, so that balancers prefer the frontends that are near
+	}
 	if d.On = words[2:]; len(d.On) == 0 {
 		if r.Network.Far = d.OneWay; r.Topology.Zones == 1 {
 			return errors.New("a distance without hosts applies between zones, but there is only one zone")

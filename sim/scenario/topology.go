@@ -71,7 +71,7 @@ type Topology struct {
 	Replicas int `json:"replicas,omitempty"`
 	// VIPs is how many virtual IPs an administrator gives to the balancers. With 0 they have one, by their command lines.
 	VIPs int `json:"vips,omitempty"`
-	// Zoned frontends and balancers know their zones. The balancers are all in the first one then.
+	// Zoned frontends and balancers know their zones. With VIPs, the balancers are all in the first one then.
 	Zoned bool `json:"zoned,omitempty"`
 	Slots int  `json:"slots"`
 	// SegmentBytes is the size of journal segments.

@@ -39,7 +39,7 @@ func EdgeZone(t *scenario.Topology, p scenario.Host) string {
 	switch {
 	case !t.Zoned:
 		return ""
-	case p.Role == scenario.RoleBalancer:
+	case p.Role == scenario.RoleBalancer && t.VIPs > 0: // balancers share the virtual IPs of their zone
 		return "zone-1"
 	}
 	return fmt.Sprintf("zone-%d", p.Zone+1)
