@@ -207,6 +207,7 @@ var all = []Choice{
 			return f[2][0] < min(f[0][0], f[1][0])/2 && f[0][2]+f[1][2] == 0 && f[2][2] > 0
 		},
 	},
+	distance,
 	{
 		Name: "clusters",
 		Setting: "Eight queues each get 5 messages per second. All backend hosts and metadata hosts of the first cluster " +

@@ -64,6 +64,15 @@ func (c cell) atLeast(least float64) quote       { return c.between(least, math.
 func (c cell) atMost(most float64) quote         { return c.between(0, most) }
 func (c cell) zero() quote                       { return c.between(0, 0) }
 
+// localSendMs bounds the median time that a send spends within data centers and on disks.
+const localSendMs = 6
+
+// roundTrips is the formula of docs/sizing.md, for sends that need from fewest to most round trips between data
+// centers. A send may also wait a quarter of a round trip for its log entry to start.
+func (c cell) roundTrips(fewest, most, roundTripMs float64) quote {
+	return c.between(fewest*roundTripMs, (most+0.25)*roundTripMs+localSendMs)
+}
+
 // allows reports whether a cell has a number in the range.
 func (q quote) allows(text string) bool {
 	value := valueOf(text)

@@ -113,8 +113,8 @@ var all = []Question{
 		original: survives("With three data centers, sends pause for %s, and no message is lost. Before the fault, "+
 			"the median send takes %s.", pause.atMost(10_000), sendBefore.atMost(6)),
 		to: "distance 10ms",
-		changed: survives("With 10 ms between the data centers, the median send takes %s even before the fault.",
-			sendBefore.between(20, 100)),
+		changed: survives("The data centers are now 10 ms apart, so a round trip takes 20 ms. A send needs one to three "+
+			"of them, and the median is %s even before the fault.", sendBefore.roundTrips(1, 3, 20)),
 	},
 	{
 		Name: "two-zones",
@@ -125,8 +125,8 @@ var all = []Question{
 	},
 	{
 		Name: "far-hosts",
-		original: survives("With 40 ms between the replicas, the median send takes %s instead of %s: one round trip, "+
-			"plus the wait for the previous batch.", sendDuring.between(80, 170), sendBefore.atMost(6)),
+		original: survives("With replicas that are 40 ms apart, the median send takes %s instead of %s. It waits for "+
+			"one round trip of 80 ms.", sendDuring.roundTrips(1, 1, 80), sendBefore.atMost(localSendMs)),
 		from: "queue jobs", to: "queue jobs ChasquiReplication=asynchronous",
 		changed: survives("A send takes %s, but is acknowledged when only one disk has it.", sendDuring.atMost(6)),
 	},
