@@ -48,6 +48,8 @@ type Batch struct {
 	sought []string                        // the rules that should detect the bug; see Options.sought
 	stop   func() bool                     // called after each report; true ends the batch
 	skip   func(s *scenario.Scenario) bool // called for each scenario; true skips its seed
+
+	raftLogs bool // see Options.RaftLogs
 }
 
 // Repetition says which seeds of a batch run a second time.
@@ -130,7 +132,8 @@ func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outc
 				if s == nil {
 					return
 				}
-				result, err := b.Repeat.run(s, program, Options{Stuck: b.Stuck, sought: b.sought, failFast: b.FailFast})
+				options := Options{Stuck: b.Stuck, RaftLogs: b.raftLogs, sought: b.sought, failFast: b.FailFast}
+				result, err := b.Repeat.run(s, program, options)
 				state.finish(position, seedRun{seed: s.Seed, result: result, err: err})
 			}
 		})

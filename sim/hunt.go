@@ -31,8 +31,9 @@ type Hunt struct {
 	CPU      time.Duration
 	// Workers is the number of seeds that run in parallel.
 	Workers int
-	// Stuck is passed to each run as Options.Stuck.
-	Stuck func(seed uint64, host string)
+	// Stuck and RaftLogs are passed to each run in its Options.
+	Stuck    func(seed uint64, host string)
+	RaftLogs bool
 }
 
 // Catch is the result of a hunt.
@@ -60,6 +61,7 @@ func (h *Hunt) Run(program *wasi.Program) (*Catch, error) {
 	batch := Batch{First: h.First, Seeds: h.SeedsMax, Workers: h.Workers, Draw: h.Draw, Stuck: h.Stuck}
 	batch.Repeat = RepeatNone
 	batch.sought = h.Rules
+	batch.raftLogs = h.RaftLogs
 	batch.stop = func() bool { return stop }
 	batch.skip = h.PassesOver
 

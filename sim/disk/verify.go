@@ -20,13 +20,49 @@ import (
 // journalFolder is where a host has its journal; cmd/chasqui names it.
 const journalFolder = "journal"
 
+// firstSlotGroup is the number of the Raft group of slot 0 in a journal; backend/server chooses it.
+const firstSlotGroup = 1
+
 // journalSegmentBytes is the size of a new segment. Those that are there may have any size.
 const journalSegmentBytes = 1 << 20
 
 // VerifyJournal opens a copy of the journal on a host's disk, which reads and verifies every record in it, and returns
 // what wal.Open says: a *wal.CorruptionError if bytes are damaged that a crash cannot have damaged. A disk without a
 // journal is fine. d is read and not changed.
-func VerifyJournal(d node.Disk) error {
+func VerifyJournal(d node.Disk) error { return readJournal(d, func(*wal.Journal) {}) }
+
+// SlotLog is the Raft state of a slot in a host's journal.
+type SlotLog struct {
+	// Term is the host's current term. Vote is the host that it has voted for in this term, if the journal says so.
+	Term uint64
+	Vote string
+	// EntryTerms has the term of each log entry, from the index First on.
+	First      uint64
+	EntryTerms []uint64
+}
+
+// SlotLogs returns the Raft state of the first slots in the journal on a backend host's disk, or nothing if the disk
+// has no journal. It knows only the replicas with which the cluster was bootstrapped. d is read and not changed.
+func SlotLogs(d node.Disk, slots int) (logs []SlotLog, err error) {
+	err = readJournal(d, func(journal *wal.Journal) {
+		for slot := range slots {
+			group := journal.Group(firstSlotGroup + uint32(slot))
+			state := group.HardState()
+			log := SlotLog{Term: state.Term, First: group.FirstIndex()}
+			if state.VoteTerm == state.Term {
+				log.Vote = string(state.VotedFor)
+			}
+			for entry, _, ok := group.Describe(log.First); ok; entry, _, ok = group.Describe(entry.Index + 1) {
+				log.EntryTerms = append(log.EntryTerms, entry.Term)
+			}
+			logs = append(logs, log)
+		}
+	})
+	return logs, err
+}
+
+// readJournal opens a copy of the journal on a disk, and calls read with it, unless there is none.
+func readJournal(d node.Disk, read func(*wal.Journal)) error {
 	copied, err := copyFolder(d, journalFolder)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -53,6 +89,7 @@ func VerifyJournal(d node.Disk) error {
 	if err != nil {
 		return err
 	}
+	read(journal)
 	if err := journal.Close(); err != nil {
 		return fmt.Errorf("close the copied journal: %w", err)
 	}

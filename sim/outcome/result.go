@@ -107,6 +107,8 @@ type Result struct {
 	Network []linearizability.Operation
 	// Copies is what became of messages on the backend hosts, if the simulator could see it.
 	Copies []Copy
+	// RaftLogs has each change of the slots' Raft logs that the simulator saw, if it was asked to read them.
+	RaftLogs []RaftLog `json:",omitempty"`
 	// Calls are the system calls of all frontends in each second of a simulated run.
 	Calls []uint64
 	// Applied is what the replicas of the queues' slots applied, if they told.
@@ -174,6 +176,21 @@ const (
 	InMemory
 	OnDisk
 )
+
+// RaftLog is the Raft state of a group on a host's disk, from a moment on.
+type RaftLog struct {
+	At          time.Duration
+	Host, Group string
+	// Term is the host's current term. Vote is the host that it has voted for in this term, if its disk says so.
+	Term    uint64
+	Vote    string
+	Entries []Entries
+	// Applied is the index of the latest entry that the host has applied to its queues.
+	Applied uint64
+}
+
+// Entries are consecutive entries of a Raft log that have the same term.
+type Entries struct{ First, Last, Term uint64 }
 
 // Moment is one line of a run's story.
 type Moment struct {

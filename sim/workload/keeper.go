@@ -11,7 +11,14 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/metadata/catalog"
+	"chasqui/node/replicas"
 )
+
+// ShardOf returns the shard of the catalog, from 1 on, that has the record of a queue of the workload.
+func ShardOf(queue string, shards int) int {
+	oneHost := make([]replicas.Member, 1) // the hosts decide only where the shards are
+	return catalog.NewRing(oneHost, nil, shards).Route(account, queue)
+}
 
 // keeper looks after a queue: it reads and changes attributes, and empties or replaces queues that no other client
 // depends on.

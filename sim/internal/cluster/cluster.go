@@ -3,7 +3,7 @@
 //
 // Reading order: cluster.go, member.go (one host), supervisor.go (starts and exits), logs.go, console.go (commands),
 // mistakes.go, machines.go (chasqui serve), versions.go, files.go, destination.go (scheduled backups),
-// standalone.go (a machine outside of the cluster).
+// standalone.go (a machine outside of the cluster), raftlogs.go (the Raft logs on the disks).
 package cluster
 
 import (
