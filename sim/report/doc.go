@@ -13,8 +13,9 @@
 // same message) and breaches.go (which rules were violated, and by which operations) each answer one question from
 // them. story.go and telling.go turn the answers into sentences, rules.go has the rules in plain words. steps.go tells
 // the story to a reader who sees such a run for the first time, with the words of scenario.FaultStory. pictures.go
-// shows these steps for the lessons, says.go adds their captions, and live.go describes a run that is still in
-// progress.
+// shows these steps for the lessons, says.go adds their captions, and rows.go and raftrows.go the state of queues,
+// shards, clocks and Raft logs. quantities.go has the numbers that a lesson may quote. live.go describes a run that is
+// still in progress.
 //
 // figures.go measures the times before, during and after the faults, table.go prints that, and plot.go draws it.
 // beyond.go says whether the faults are more than the product guarantees to survive.

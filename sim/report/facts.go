@@ -31,6 +31,10 @@ type facts struct {
 	group    string  // the raft group that the story is about; steps finds it if it is empty
 	clients  bool    // the story tells what clients did
 	waits    string  // what the request did that the story tells because it had to wait, as in waitsFor
+	// faultsUntil, if it is not 0, makes the story tell exactly the faults that begin until then, each with its end.
+	faultsUntil time.Duration
+	// anonymous makes the story name neither messages nor their copies, nor the threads of clients.
+	anonymous bool
 
 	// picture is porcupine's page of one window, pictured what the window is about; empty if there is no window.
 	picture  []byte

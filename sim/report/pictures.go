@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -38,17 +37,20 @@ type Scene struct {
 	// Cuts are pairs of hosts that cannot reach each other, if these are few. Otherwise the hosts of one side are
 	// Apart.
 	Cuts [][2]string `json:"cuts,omitempty"`
+	Rows []Row       `json:"rows,omitempty"`
 }
 
 // Look is what there is to see of a host.
 type Look struct {
 	Note  string `json:"note,omitempty"`
 	State string `json:"state,omitempty"` // "troubled" or "silent"
+	Fault string `json:"fault,omitempty"` // what troubles it
 	Leads bool   `json:"leads,omitempty"`
 	Flag  bool   `json:"flag,omitempty"`
 	Apart bool   `json:"apart,omitempty"`
 	Lit   bool   `json:"lit,omitempty"`
 	Copy  string `json:"copy,omitempty"`
+	Cell  int    `json:"cell,omitempty"` // of a backend host, from 1 on, if there are several
 }
 
 // Arrow is a request of a client, or the answer to one. State is "now", "lost", "waits" or "broken".
@@ -63,8 +65,8 @@ type Arrow struct {
 const silent = "silent"
 
 const (
-	// saysMax is how many sentences a scene has.
-	saysMax = 3
+	// arrowShown is how long after its end a request still has an arrow.
+	arrowShown = time.Second
 	// waitShown is how long a send must have waited to be shown.
 	waitShown = 300 * time.Millisecond
 	// queuesShown is how many queues a scenario may have so that all are shown.
@@ -76,62 +78,128 @@ const (
 // pictured is a run of which pictures are made.
 type pictured struct {
 	*facts
-	steps  []step
-	told   int   // of the steps
-	about  []int // messages
-	queues []string
-	before map[string]Look // what the last scene showed
-	matter map[string]bool // hosts of any run
+	details Details
+	steps   []step
+	told    int   // of the steps
+	about   []int // messages
+	queues  []string
+	before  map[string]Look // what the last scene showed
+	matter  map[string]bool // hosts of any run
 }
 
 // Picture makes pictures of runs.
-func Picture(results ...*outcome.Result) *Pictures {
-	p, runs, matter := &Pictures{}, make([]*pictured, len(results)), map[string]bool{}
-	for k, r := range results {
-		run := &pictured{facts: gather(r), matter: matter}
-		if k > 0 && len(runs[0].breaches) > 0 { // it is the same run without a mistake
-			run.group = runs[0].group
-			run.clients = slices.ContainsFunc(runs[0].steps, func(s step) bool { return s.kind == "op" })
-		} else if k > 0 {
-			run.waits = runs[0].waits
-		}
-		run.steps, run.about = run.facts.steps()
-		run.findQueues()
-		runs[k] = run
+func Picture(results ...*outcome.Result) *Pictures { return Illustrate(Details{}, results...) }
+
+// Illustrate makes pictures of runs with some details. Without any, they follow a message and show requests that wait.
+//
+// The scenes follow the steps of the first run, and show the others at the same moments. If the first run has ended in
+// a violation while another one continues, one more scene shows how that one ends.
+func Illustrate(details Details, results ...*outcome.Result) *Pictures {
+	p, matter := &Pictures{}, map[string]bool{}
+	var runs []*pictured
+	for _, r := range results {
+		run := &pictured{facts: gather(r), details: details, matter: matter}
+		runs = append(runs, run)
+		run.findSteps(runs[0])
 	}
-	if breaches := runs[0].breaches; len(breaches) > 0 {
-		for _, run := range runs {
-			run.steps[0] = run.firstStep(runs[0].steps[0].at)
-			if breaches[0].Rule == outcome.RuleStorm {
-				run.steps = slices.Insert(run.steps, 1, run.stormStep(breaches[0].at-time.Second/2))
-			}
-		}
-	}
-	for i, s := range runs[0].steps {
-		last := i == len(runs[0].steps)-1
-		if !last && runs[0].steps[i+1].at <= s.at { // that of a breach is in whole milliseconds
+	first := runs[0]
+	last := len(first.steps) - 1
+	for i, s := range first.steps[:last] {
+		if first.steps[i+1].at <= s.at { // that of a breach is in whole milliseconds
 			continue // they are one scene
 		}
 		var scenes []Scene
 		for _, run := range runs {
-			from, at := run.told, s.at
-			for run.told < len(run.steps) && (run.steps[run.told].at <= at || last) {
-				run.told++
-			}
-			if last { // that of a breach is in whole milliseconds, and shows what they brought
-				at = run.steps[len(run.steps)-1].at + time.Millisecond
-			}
-			scenes = append(scenes, run.scene(at, run.telling(run.steps[from:run.told])))
+			scenes = append(scenes, run.sceneAt(s.at))
 		}
 		p.Steps = append(p.Steps, scenes)
 	}
-	for _, run := range runs {
+	p.Steps = append(p.Steps, lastScenes(runs)...)
+	for k, run := range runs {
 		p.Hosts = append(p.Hosts, run.cast())
+		run.omitUnseenLeader(&p.Steps[0][k], p.Hosts[k])
 	}
 	return p
 }
 
-// findQueues finds the queues that the story is about. If there are only a few, all of them are.
+// findSteps finds the story of a run. first is the run that the scenes follow, and may be the same.
+func (p *pictured) findSteps(first *pictured) {
+	p.anonymous = p.details != Details{} && !p.details.Message
+	if p.anonymous {
+		unfollowed := *p.result
+		unfollowed.Followed = ""
+		p.result = &unfollowed
+	}
+	switch {
+	case p != first && len(first.breaches) > 0: // it is the same run without a mistake
+		p.group = first.group
+		p.clients = slices.ContainsFunc(first.steps, func(s step) bool { return s.kind == "op" })
+		p.faultsUntil = first.lastMoment()
+	case p != first || len(p.breaches) == 0 && p.details != Details{}:
+		p.waits = first.waits
+		p.faultsUntil = p.end
+	}
+	p.steps, p.about = p.facts.steps()
+	p.addSteps(first)
+	p.findQueues()
+	if p != first {
+		p.queues = first.queues
+	}
+}
+
+// lastMoment is the time of the last scene. A breach is noted in whole milliseconds, so it is a millisecond later.
+func (p *pictured) lastMoment() time.Duration { return p.steps[len(p.steps)-1].at + time.Millisecond }
+
+// sceneAt returns the next scene, with the steps until a moment.
+func (p *pictured) sceneAt(at time.Duration) Scene {
+	from := p.told
+	for p.told < len(p.steps)-1 && p.steps[p.told].at <= at {
+		p.told++
+	}
+	return p.scene(at, p.steps[from:p.told])
+}
+
+// lastScene returns the scene with all remaining steps.
+func (p *pictured) lastScene() Scene { return p.scene(p.lastMoment(), p.steps[p.told:]) }
+
+// lastScenes returns the ends of the runs.
+func lastScenes(runs []*pictured) [][]Scene {
+	first := runs[0]
+	scenes := []Scene{first.lastScene()}
+	continues := func(run *pictured) bool { return run.lastMoment() > first.lastMoment()+time.Second }
+	if len(first.breaches) == 0 || !slices.ContainsFunc(runs, continues) {
+		for _, run := range runs[1:] {
+			scenes = append(scenes, run.lastScene())
+		}
+		return [][]Scene{scenes}
+	}
+	stopped := scenes[0]
+	stopped.Says = [][2]string{{"The story of this run has ended with the violation.", ""}}
+	ends := []Scene{stopped}
+	for _, run := range runs[1:] {
+		scenes = append(scenes, run.sceneAt(first.lastMoment()))
+		ends = append(ends, run.lastScene())
+	}
+	return [][]Scene{scenes, ends}
+}
+
+// omitUnseenLeader removes the leader from the sentences of the first scene, if the picture does not show it as such.
+func (p *pictured) omitUnseenLeader(s *Scene, cast []PicturedHost) {
+	for _, h := range p.hosts {
+		seen := slices.ContainsFunc(cast, func(shown PicturedHost) bool { return shown.Name == h.name })
+		if len(s.Says) > 0 && (!seen || p.showsShards()) {
+			s.Says[0][1] = strings.TrimSuffix(s.Says[0][1], " "+h.name+" leads.")
+		}
+	}
+}
+
+// showsShards reports whether the picture marks the leaders of the shards, and not that of the story's group.
+func (p *pictured) showsShards() bool {
+	return p.details.Shards && p.result.Scenario.Topology.Shards > 0
+}
+
+// findQueues finds the queues that the story is about. If there are only a few, all of them are. So they are
+// in a scene in the middle of a fault, which compares them.
 func (p *pictured) findQueues() {
 	for _, s := range p.steps {
 		if s.kind != "op" {
@@ -141,7 +209,7 @@ func (p *pictured) findQueues() {
 			p.queues = append(p.queues, queue)
 		}
 	}
-	if all := p.result.Scenario.Workload.Queues; len(all) <= queuesShown {
+	if all := p.result.Scenario.Workload.Queues; len(all) <= queuesShown || p.details.Midway {
 		p.queues = nil
 		for i := range all {
 			p.queues = append(p.queues, all[i].Name)
@@ -171,32 +239,23 @@ func (p *pictured) cast() (all []PicturedHost) {
 // scene shows the run at a moment. now are the steps that lead to it.
 func (p *pictured) scene(at time.Duration, now []step) Scene {
 	s := Scene{AtMs: at.Milliseconds(), Hosts: map[string]Look{}, Cuts: p.cuts(at)}
+	now = slices.DeleteFunc(slices.Clone(now), func(step step) bool {
+		return step.kind == "reign" && !p.leads(&p.reigns[step.index], at) // it was over before the page shows it
+	})
 	lit := map[int]bool{}
 	for _, step := range now {
-		if step.kind == "reign" && !p.leads(&p.reigns[step.index], at) {
-			continue // it was over before the page shows it
-		}
-		s.Says = append(s.Says, [2]string{p.plain(step.what), p.plain(step.why)})
 		for _, h := range step.hosts {
 			lit[h] = true
-			if len(step.hosts) <= sideTold {
+			if len(step.hosts) <= sideTold || p.details != (Details{}) {
 				p.matter[p.hosts[h].name] = true
 			}
 		}
-		switch step.kind {
-		case "op":
+		switch {
+		case step.kind == "op" && at-step.at < arrowShown:
 			s.Arrows = append(s.Arrows, p.arrow(step.index, at, "now")...)
-		case "breach":
+		case step.kind == "breach":
 			s.Broken = true
 			s.Arrows = p.proof(at) // which has the operations of the steps before
-		}
-	}
-	if len(s.Arrows) == 0 {
-		var waited time.Duration
-		if s.Arrows, waited = p.waiting(at); len(s.Says) == 0 && waited > 0 {
-			s.Says = [][2]string{
-				{"A producer waits.", fmt.Sprintf("It has had no response for %.1f s.", waited.Seconds())},
-			}
 		}
 	}
 	for h := range p.hosts {
@@ -206,7 +265,27 @@ func (p *pictured) scene(at time.Duration, now []step) Scene {
 			s.Hosts[p.hosts[h].name] = look
 		}
 	}
-	s.Says = append(p.untold(&s), s.Says...)
+	s.Rows = p.rows(at, s.Broken)
+	for _, added := range p.untold(&s, at, now) {
+		place := slices.IndexFunc(now, func(step step) bool { return step.at > added.at || step.kind == "breach" })
+		if place < 0 {
+			place = len(now)
+		}
+		now = slices.Insert(now, place, added)
+		for _, h := range added.hosts {
+			p.matter[p.hosts[h].name] = true
+		}
+	}
+	for _, step := range now {
+		s.Says = append(s.Says, p.say(step, at))
+	}
+	if len(s.Arrows) == 0 && p.details == (Details{}) {
+		var waited time.Duration
+		s.Arrows, waited = p.waiting(at)
+		if len(s.Says) == 0 && waited > 0 {
+			s.Says = [][2]string{{"A producer waits.", "It has had no response for " + tenths(waited) + "."}}
+		}
+	}
 	p.before = s.Hosts
 	return s
 }
@@ -217,7 +296,7 @@ func (p *pictured) look(h int, at time.Duration) (look Look) {
 	look.Flag = p.holdsVIP(h, at)
 	for i := range p.spans {
 		s := &p.spans[i]
-		if !s.lasts() || at < s.from || at >= s.to && !s.stays {
+		if !p.inForce(s, at) && !p.rotten(s, h, at) {
 			continue
 		}
 		small := s.on
@@ -230,7 +309,7 @@ func (p *pictured) look(h int, at time.Duration) (look Look) {
 		case s.reach == reachStill && slices.Contains(s.on, h):
 			runs = false
 		case slices.Contains(s.on, h) && s.kind != "":
-			look.State, look.Note = "troubled", cmp.Or(faultNotes[s.kind], strings.ReplaceAll(string(s.kind), "-", " "))
+			look.State, look.Fault = "troubled", faultNote(s.kind)
 		}
 	}
 	for i := range p.reigns {
@@ -244,11 +323,24 @@ func (p *pictured) look(h int, at time.Duration) (look Look) {
 			look.Leads, look.Note = true, "thinks it leads"
 		}
 	}
+	if p.showsShards() {
+		look.Note = p.shardsLed(h, at)
+		look.Leads = look.Note != ""
+	}
+	if p.result.Scenario.Topology.Cells > 1 && p.hosts[h].role == scenario.RoleBackend {
+		look.Cell = p.cellOf(h)
+	}
 	if !runs {
-		return Look{State: silent, Note: "down", Apart: look.Apart, Copy: p.copyOn(h, at)}
+		return Look{State: silent, Note: "down", Fault: look.Fault, Cell: look.Cell, Apart: look.Apart, Copy: p.copyOn(h, at)}
 	}
 	look.Copy = p.copyOn(h, at)
 	return look
+}
+
+// rotten reports whether a fault has damaged the journal of a host, which has not started since and read it.
+func (f *facts) rotten(s *span, h int, at time.Duration) bool {
+	restarted := slices.ContainsFunc(f.lives, func(l life) bool { return l.host == h && s.from < l.from && l.from <= at })
+	return s.kind == scenario.BitRot && s.from <= at && !restarted
 }
 
 // leads reports whether a reign that has begun goes on at a moment.
@@ -269,7 +361,7 @@ func (s *span) pairs() bool {
 func (p *pictured) cuts(at time.Duration) (all [][2]string) {
 	for i := range p.spans {
 		s := &p.spans[i]
-		if !s.pairs() || !s.lasts() || at < s.from || at >= s.to && !s.stays {
+		if !s.pairs() || !p.inForce(s, at) {
 			continue
 		}
 		for _, one := range s.on {
@@ -295,7 +387,7 @@ func (p *pictured) holdsVIP(h int, at time.Duration) bool {
 
 // copyOn says where a host has the message of the story.
 func (p *pictured) copyOn(h int, at time.Duration) string {
-	if len(p.about) != 1 || p.deleted(p.about[0], at) {
+	if len(p.about) != 1 || p.anonymous || p.deleted(p.about[0], at) {
 		return ""
 	}
 	where := outcome.Gone
@@ -316,6 +408,9 @@ var arrowTexts = map[linearizability.Kind]string{
 func (p *pictured) arrow(i int, at time.Duration, state string) []Arrow {
 	op := &p.result.History[i]
 	client, server := p.threadHost(op.Client), p.served(i)
+	if server < 0 && op.Outcome == linearizability.OK {
+		server = p.servedWithoutVisit(op)
+	}
 	if state != "now" && server >= 0 && p.separated(client, server, at) {
 		server = -1 // it did not come there yet
 	}
@@ -355,6 +450,18 @@ func (p *pictured) arrow(i int, at time.Duration, state string) []Arrow {
 		}
 	}
 	return []Arrow{a}
+}
+
+// servedWithoutVisit returns the host that carried out an operation which is in no slot's log, -1 if that is not known:
+// the leader that has a queue's settings, or the first host that had a message.
+func (f *facts) servedWithoutVisit(op *linearizability.Operation) int {
+	if r := f.reignAt(f.catalogGroup(op.Queue), time.Duration(op.Return)); r != nil && isAboutSettings(op) {
+		return r.host
+	}
+	if message, ok := f.messages.named[op.Body]; ok && op.Kind == linearizability.Send && len(f.kept[message]) > 0 {
+		return f.kept[message][0].host
+	}
+	return -1
 }
 
 // proof shows what a client had of the broken promise: what it did, or a receive that brought nothing.

@@ -87,8 +87,9 @@ func (f *facts) findSpans() {
 				switch {
 				case fault.Stays:
 					s.to = f.end
-				case fault.Kind == scenario.Pause || fault.Kind == scenario.ResetAll || f.result.StoryCut > 0:
-					// it has no end in the story
+				case fault.Kind == scenario.Pause || fault.Kind == scenario.ResetAll || f.result.StoryCut > 0,
+					f.result.CutShort:
+					// its end may be missing from the story
 					s.to = min(m.At+fault.For, f.end)
 				}
 				if fault.Kind == scenario.Pause && !f.result.Real && m.At <= f.result.Scenario.FaultyPhase {
@@ -183,6 +184,21 @@ func (f *facts) resolve(names []string, at time.Duration) []int {
 		}
 	}
 	return all
+}
+
+// inForce reports whether a fault with a duration has begun at a moment, and has not ended.
+func (f *facts) inForce(s *span, at time.Duration) bool {
+	return s.lasts() && s.from <= at && (at < s.to || s.stays || s.to == f.end)
+}
+
+// faultsBefore returns the faults that begin until a moment.
+func (f *facts) faultsBefore(until time.Duration) (faults []int) {
+	for i := range f.spans {
+		if f.spans[i].from <= until && f.spans[i].kind != "" {
+			faults = append(faults, i)
+		}
+	}
+	return faults
 }
 
 // active reports whether a span covers any part of the time from one moment to another.

@@ -21,6 +21,7 @@ type step struct {
 	// may be empty.
 	kind  string
 	index int
+	exits bool // the hosts end themselves
 }
 
 const (
@@ -55,18 +56,22 @@ func (f *facts) steps() ([]step, []int) {
 	var steps []step
 	begin := horizon
 	faults, _ := f.faultsNear(from, to, horizon)
+	faultsEnd := horizon
+	if f.faultsUntil > 0 {
+		faults, faultsEnd = f.faultsBefore(f.faultsUntil), f.end
+	}
 	for _, i := range faults {
 		begin = min(begin, f.spans[i].from)
-		steps = append(steps, f.faultSteps(i, horizon)...)
+		steps = append(steps, f.faultSteps(i, faultsEnd)...)
 	}
 	for _, i := range operations {
 		steps = append(steps, f.operationStep(i, operations, messages))
 	}
 	until := horizon + time.Millisecond // a breach is noted in whole milliseconds
 	f.group = cmp.Or(f.group, f.groupOf(operations))
-	steps = slices.Concat(
-		steps, f.leaderSteps(f.group, messages, begin, until), f.holderSteps(begin, until), f.exitSteps(begin, until),
-	)
+	steps = append(steps, f.leaderSteps(f.group, messages, begin, until)...)
+	steps = append(steps, f.holderSteps(begin, until)...)
+	steps = append(steps, f.exitSteps(messages, begin, until)...)
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	begin = horizon / 2
 	if len(steps) > 0 {
@@ -165,7 +170,7 @@ func (f *facts) faultSteps(i int, horizon time.Duration) []step {
 		return strings.Replace(strings.Replace(text, "%s", side(hosts), 1), "%s", across, 1)
 	}
 	steps := []step{{at: s.from, what: tell(words.Begins), why: words.Means, hosts: hosts, kind: "span", index: i}}
-	if s.lasts() && !s.stays && s.to <= horizon && words.Ends != "" {
+	if s.lasts() && !s.stays && s.to <= horizon && s.to < f.end && words.Ends != "" {
 		steps = append(steps, step{at: s.to, what: tell(words.Ends), hosts: hosts, kind: "span", index: i})
 	}
 	return steps
@@ -216,7 +221,7 @@ func (f *facts) leaderSteps(group string, messages []int, from, to time.Duration
 		name := f.hosts[r.host].name
 		s := step{at: r.from, what: name + " now leads " + r.group + ".",
 			why: "A majority has elected it.", hosts: []int{r.host}, kind: "reign", index: i}
-		if len(messages) == 1 && f.acknowledged(messages[0], r.from) && f.lacks(r.host, messages[0], r.from) {
+		if len(messages) == 1 && !f.anonymous && f.acknowledged(messages[0], r.from) && f.lacks(r.host, messages[0], r.from) {
 			s.why += " It does not have the message."
 		}
 		if old := f.rival(r); old != nil {
@@ -281,7 +286,7 @@ func (f *facts) keeps(i int) int {
 }
 
 // exitSteps tells which hosts ended themselves between two moments because they could not keep a promise, each once.
-func (f *facts) exitSteps(from, to time.Duration) []step {
+func (f *facts) exitSteps(messages []int, from, to time.Duration) []step {
 	var steps []step
 	told := map[int]bool{}
 	for i := range f.lives {
@@ -293,6 +298,9 @@ func (f *facts) exitSteps(from, to time.Duration) []step {
 		told[l.host] = true
 		why := "It cannot continue without violating a guarantee."
 		switch {
+		case strings.Contains(l.ended, "lacks committed entries") && f.leaderLacks(messages, l.host, l.to):
+			why = "The new leader lacks the message, and tells this host to delete its copy. The host stops instead, " +
+				"so that an operator can decide."
 		case strings.Contains(l.ended, "lacks committed entries"):
 			why = "The new leader lacks committed entries, and tells this host to delete them. The host stops instead, " +
 				"so that an operator can decide."
@@ -301,9 +309,19 @@ func (f *facts) exitSteps(from, to time.Duration) []step {
 		case strings.Contains(l.ended, "the disk hangs"):
 			why = "Its disk has not responded for too long. Now another host can take over."
 		}
-		steps = append(steps, step{at: l.to, what: f.hosts[l.host].name + " exits.", why: why, hosts: []int{l.host}})
+		what := f.hosts[l.host].name + " exits."
+		steps = append(steps, step{at: l.to, what: what, why: why, hosts: []int{l.host}, exits: true})
 	}
 	return steps
+}
+
+// leaderLacks reports whether the story is about one message, which a host has at a moment and its leader lacks.
+func (f *facts) leaderLacks(messages []int, host int, at time.Duration) bool {
+	leader := f.reignAt(f.group, at)
+	if len(messages) != 1 || leader == nil {
+		return false
+	}
+	return f.lacks(leader.host, messages[0], at) && !f.lacks(host, messages[0], at)
 }
 
 // rival returns the reign of another host that still believed that it led when a reign began, nil if there was none.
@@ -324,13 +342,16 @@ func (f *facts) operationStep(i int, operations, messages []int) step {
 	who := op.Client
 	if h := f.threadHost(op.Client); h >= 0 {
 		who += " on " + f.hosts[h].name
+		if f.anonymous {
+			who = f.hosts[h].name
+		}
 		s.hosts = append(s.hosts, h)
 	}
 	if h := f.served(i); h >= 0 {
 		s.hosts = append(s.hosts, h)
 	}
 	name := "a message"
-	if len(messages) > 1 && op.MessageID != "" {
+	if len(messages) > 1 && op.MessageID != "" && !f.anonymous {
 		name = "the message " + f.nameOf(op.MessageID)
 	}
 	switch op.Kind {
@@ -339,7 +360,9 @@ func (f *facts) operationStep(i int, operations, messages []int) step {
 		if slices.Contains(f.asynchronous(), op.Queue) {
 			s.why = "It is acknowledged. This queue acknowledges after one disk, so the message may be lost with that disk."
 		}
-		s.why += f.tellCopies(i, s.at)
+		if !f.anonymous {
+			s.why += f.tellCopies(i, s.at)
+		}
 		if slices.ContainsFunc(operations, func(k int) bool {
 			other := &f.result.History[k]
 			return other.Kind == linearizability.Receive && other.Return < op.Return
@@ -355,14 +378,16 @@ func (f *facts) operationStep(i int, operations, messages []int) step {
 		}
 	case linearizability.Delete:
 		s.what, s.why = who+" deletes the message.", "The work is done, and the message must not come back."
-		if other := f.overtook(i, messages); other != "" {
+		if f.deletedByAnother(i) {
+			s.why = "Another delete of this message came first."
+		} else if other := f.overtook(i, messages); other != "" {
 			s.why = "Its visibility timeout had expired, and " + other + " has received the message since. " +
 				"The queue deletes it anyway."
 		}
 	case linearizability.SetAttributes:
 		s.what, s.why = who+" changes the settings of "+op.Queue+".", "The metadata hosts store the settings."
 	case linearizability.GetAttributes:
-		s.what, s.why = who+" reads the settings of "+op.Queue+".", "The response comes from the metadata hosts."
+		s.what, s.why = who+" reads the settings of "+op.Queue+".", "The metadata hosts store the settings."
 	default:
 		s.what = f.tellOperation(i, messages)
 	}
