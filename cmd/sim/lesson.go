@@ -19,7 +19,7 @@ import (
 	"chasqui/sim/teaching/lessons"
 )
 
-// lessonSeeds bounds the seeds that are tried until one shows the mistake.
+// lessonSeeds bounds the seeds that are tried until one shows what the lesson says.
 const lessonSeeds = 10
 
 type lessonCommand struct {
@@ -64,6 +64,9 @@ func (c *lessonCommand) Run(cli *commands) error {
 		return err
 	}
 	if c.Record != "" {
+		if err := lesson.Check(shown); err != nil {
+			return &exitError{exitSafety, "the runs are not recorded, because they differ from the lesson: " + err.Error()}
+		}
 		if err := record(filepath.Join(c.Record, lessons.RecordedFile(c.Number)), shown); err != nil {
 			return err
 		}
@@ -87,30 +90,28 @@ func record(path string, shown *lessons.Shown) error {
 // show runs the program with the lesson's mistake, and then without it.
 func (c *lessonCommand) show(cli *commands, lesson *lessons.Lesson, dir string) (*lessons.Shown, error) {
 	fmt.Fprintf(os.Stderr, "injecting the mistake and building chasqui (about a minute) ...\n")
-	broken, err := c.breaks(cli, lesson)
+	mistaken, stopMistaken, err := c.load(cli, lesson)
 	if err != nil {
 		return nil, err
 	}
-	replay := fmt.Sprintf("bin/sim replay %s --seed %d", lesson.Scenario, broken.Scenario.Seed)
-	shown := &lessons.Shown{
-		Replays: []string{replay + " --bug " + lesson.Bug, replay},
-		Whole:   []string{"broken/" + report.TimelineFile, "whole/" + report.TimelineFile},
+	defer stopMistaken()
+	correct, stopCorrect, err := cli.load()
+	if err != nil {
+		return nil, err
 	}
-	if err := report.Write(filepath.Join(dir, "broken"), broken, shown.Replays[0]); err != nil {
+	defer stopCorrect()
+	broken, whole, err := findRuns(lesson, mistaken, correct)
+	if err != nil {
 		return nil, err
 	}
 
-	fmt.Fprintf(os.Stderr, "running the same scenario without the mistake ...\n")
-	program, stop, err := cli.load()
-	if err != nil {
+	shown := lesson.Show(broken, whole)
+	replay := fmt.Sprintf("bin/sim replay %s --seed %d", lesson.Scenario, broken.Scenario.Seed)
+	shown.Replays = []string{replay + " --bug " + lesson.Bug, replay}
+	shown.Whole = []string{"broken/" + report.TimelineFile, "whole/" + report.TimelineFile}
+	if err := report.Write(filepath.Join(dir, "broken"), broken, shown.Replays[0]); err != nil {
 		return nil, err
 	}
-	defer stop()
-	whole, err := sim.Run(broken.Scenario, program.Program, sim.Options{Stuck: stuck})
-	if err != nil {
-		return nil, err
-	}
-	whole.Followed = report.Subject(broken)
 	if err := report.Write(filepath.Join(dir, "whole"), whole, replay); err != nil {
 		return nil, err
 	}
@@ -123,8 +124,44 @@ func (c *lessonCommand) show(cli *commands, lesson *lessons.Lesson, dir string) 
 			),
 		}
 	}
-	shown.Pictures = report.Picture(broken, whole)
 	return shown, nil
+}
+
+// findRuns returns the runs of one seed with and without the lesson's mistake. It tries seeds until both show every
+// step of the text, or the second one fails. If no seed does that, it returns the last one that showed the mistake.
+func findRuns(lesson *lessons.Lesson, mistaken, correct *loaded) (broken, whole *outcome.Result, err error) {
+	draw := func(seed uint64) *scenario.Scenario { return sceneOf(lesson, &lessons.Side{}, seed) }
+	for seed := uint64(1); seed <= lessonSeeds; seed++ {
+		fmt.Fprintf(os.Stderr, "simulating a cluster with the mistake (seed %d) ...\n", seed)
+		hunt := sim.Hunt{
+			Rules: []string{lesson.Rule}, Draw: draw, First: seed, SeedsMax: 1, Workers: 1, Stuck: stuck,
+			RaftLogs: lesson.NeedsRaftLogs(),
+		}
+		catch, err := hunt.Run(mistaken.Program)
+		if err != nil {
+			return nil, nil, err
+		}
+		if catch.Found == nil {
+			continue
+		}
+		broken = catch.Found
+		fmt.Fprintf(os.Stderr, "running the same scenario without the mistake ...\n")
+		whole, err = sim.Run(broken.Scenario, correct.Program, sim.Options{Stuck: stuck, RaftLogs: hunt.RaftLogs})
+		if err != nil {
+			return nil, nil, err
+		}
+		whole.Followed = report.Subject(broken)
+		mismatch := lesson.Check(lesson.Show(broken, whole))
+		if mismatch == nil || whole.Verdict() != outcome.Pass {
+			break
+		}
+		fmt.Fprintf(os.Stderr, "these runs differ from the lesson: %v\n", mismatch)
+	}
+	if broken == nil {
+		return nil, nil, &exitError{exitSafety,
+			fmt.Sprintf("none of %d runs showed the mistake: the lesson's scenario no longer fits the code", lessonSeeds)}
+	}
+	return broken, whole, nil
 }
 
 // compare runs a lesson that has no mistake: the same failure on each of its sides.
@@ -134,17 +171,19 @@ func (c *lessonCommand) compare(cli *commands, lesson *lessons.Lesson, dir strin
 		return nil, err
 	}
 	defer stop()
-	shown, results := &lessons.Shown{}, make([]*outcome.Result, len(lesson.Sides))
+	var replays, whole []string
+	results := make([]*outcome.Result, len(lesson.Sides))
 	for i := range lesson.Sides {
 		fmt.Fprintf(os.Stderr, "running %d of %d: %s ...\n", i+1, len(lesson.Sides), lesson.Sides[i].Title)
 		folder, replay := fmt.Sprintf("run-%d", i+1), ""
 		if results[i], replay, err = c.look(lesson, &lesson.Sides[i], program, filepath.Join(dir, folder)); err != nil {
 			return nil, err
 		}
-		shown.Replays, shown.Whole = append(shown.Replays, replay), append(shown.Whole, folder+"/"+report.TimelineFile)
-		shown.Costs = append(shown.Costs, report.Cost(results[i]))
+		replays = append(replays, replay)
+		whole = append(whole, folder+"/"+report.TimelineFile)
 	}
-	shown.Pictures = report.Picture(results...)
+	shown := lesson.Show(results...)
+	shown.Replays, shown.Whole = replays, whole
 	return shown, nil
 }
 
@@ -185,7 +224,7 @@ func (c *lessonCommand) count(cli *commands, lesson *lessons.Lesson) error {
 	}
 	for i := range lesson.Sides {
 		side := &lesson.Sides[i]
-		if err := count(side, func(result *outcome.Result) bool { return side.ShownBy(report.Cost(result)) }); err != nil {
+		if err := count(side, side.ShownBy); err != nil {
 			return err
 		}
 	}
@@ -213,7 +252,7 @@ func (c *lessonCommand) look(
 		if err != nil {
 			return nil, "", err
 		}
-		if result.Verdict() == outcome.Pass && !side.ShownBy(report.Cost(result)) {
+		if result.Verdict() == outcome.Pass && !side.ShownBy(result) {
 			continue
 		}
 		replay := fmt.Sprintf("bin/sim replay %s --seed %d%s", lesson.Scenario, seed, side.Organisation.Flags())
@@ -235,27 +274,6 @@ func (c *lessonCommand) look(
 			side.Shows,
 		),
 	}
-}
-
-// breaks returns a run of the program with the lesson's mistake, in which that shows.
-func (c *lessonCommand) breaks(cli *commands, lesson *lessons.Lesson) (*outcome.Result, error) {
-	program, stop, err := c.load(cli, lesson)
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
-	draw := func(seed uint64) *scenario.Scenario { return sceneOf(lesson, &lessons.Side{}, seed) }
-	fmt.Fprintf(os.Stderr, "simulating a cluster with the mistake ...\n")
-	hunt := sim.Hunt{Rules: []string{lesson.Rule}, Draw: draw, First: 1, SeedsMax: lessonSeeds, Workers: 1, Stuck: stuck}
-	catch, err := hunt.Run(program.Program)
-	if err != nil {
-		return nil, err
-	}
-	if catch.Found == nil {
-		return nil, &exitError{exitSafety,
-			fmt.Sprintf("none of %d runs showed the mistake: the lesson's scenario no longer fits the code", catch.Seeds)}
-	}
-	return catch.Found, nil
 }
 
 func listLessons(w io.Writer) error {

@@ -87,7 +87,7 @@ var besidesFaults = map[string]Scenario{
 	"disk-lost-under-a-wrong-clock": {Topology: Topology{Secured: true}},
 	"disks-lost-in-turn":            {Topology: manyRuns, Workload: backlogs()},
 	"drained-edge":                  {Topology: Topology{VIPs: 2}},
-	"event-for-three-queues": {Workload: workload.Plan{Topics: []workload.Topic{
+	"event-for-three-queues": {Topology: Topology{Slots: 6}, Workload: workload.Plan{Topics: []workload.Topic{
 		{Name: "orders", EveryMs: 100, Queues: []workload.Subscriber{{Queue: "billing"}, {Queue: "mail"}, {Queue: "search"}}},
 	}}},
 	"flapping-leader":      {Yields: true},

@@ -6,6 +6,7 @@
 //
 //	lessons.go   what each lesson runs
 //	text.go      parses the Markdown page, and describes its format
+//	evidence.go  finds the scenes and the numbers of a page in a recording
 //	markdown.go  the generated parts of the Markdown page
 //	timeline.go  the SVG timeline of the Markdown page
 //	page.go      the interactive HTML page
@@ -19,10 +20,11 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 
 	pages "chasqui/docs/lessons"
+	"chasqui/sim/outcome"
+	"chasqui/sim/report"
 	"chasqui/sim/scenario"
 )
 
@@ -32,8 +34,12 @@ type Lesson struct {
 	// Scenario names the faults and the workload (package sim/scenario), Bug the mistake, and Rule the rule that the
 	// mistake violates.
 	Scenario, Bug, Rule string
+	// Details are what the text speaks of besides hosts, and the pictures must therefore show.
+	Details report.Details
 	// Sides are set if the lesson has no mistake. It then shows what the same failure does to different designs.
 	Sides []Side
+
+	page string // the Markdown
 }
 
 // Side is one cluster of a lesson that compares.
@@ -42,16 +48,20 @@ type Side struct {
 	Organisation scenario.Organisation
 	// Shows is a regular expression that the effect on clients must match. Otherwise the run does not show the lesson.
 	Shows string
-	// Hides, if it is set, is a regular expression that the effect must not match.
-	Hides string
 }
 
-// ShownBy reports whether the effect on clients is what the lesson says.
-func (s *Side) ShownBy(cost []string) bool {
-	text := strings.Join(cost, "\n")
-	return regexp.MustCompile(s.Shows).MatchString(text) &&
-		(s.Hides == "" || !regexp.MustCompile(s.Hides).MatchString(text))
+// ShownBy reports whether the effect of a run on clients is what the lesson says. The effect is the lines of
+// report.Cost, and a line "NAME: VALUE" for each of report.Quantities.
+func (s *Side) ShownBy(result *outcome.Result) bool {
+	lines := report.Cost(result)
+	for name, value := range report.Quantities(result) {
+		lines = append(lines, name+": "+value)
+	}
+	return slices.ContainsFunc(lines, regexp.MustCompile(s.Shows).MatchString)
 }
+
+// NeedsRaftLogs reports whether the simulator must read the hosts' Raft logs for the lesson's pictures.
+func (l *Lesson) NeedsRaftLogs() bool { return l.Details.Votes || l.Details.Entries }
 
 // Titles returns the titles of the runs that the lesson shows side by side.
 func (l *Lesson) Titles() (titles []string) {
@@ -84,6 +94,7 @@ var all = sync.OnceValue(func() []Lesson {
 	for i := range lessons {
 		page, err := pages.Pages.ReadFile(MarkdownFile(i + 1))
 		if err == nil {
+			lessons[i].page = string(page)
 			lessons[i].Text, err = parse(string(page))
 		}
 		if err != nil {
@@ -95,31 +106,67 @@ var all = sync.OnceValue(func() []Lesson {
 
 // setups are the lessons without their texts.
 var setups = []Lesson{
-	{Scenario: "slow-and-away", Bug: "follower-acknowledges-before-its-disk", Rule: "drains"},
-	{Scenario: "split-brain", Bug: "stale-leader-serves-a-receive", Rule: "hold-overlap"},
-	{Scenario: "resets", Bug: "send-retried-without-id", Rule: "duplicate-send"},
+	{
+		Scenario: "slow-and-away", Bug: "follower-acknowledges-before-its-disk", Rule: "drains",
+		Details: report.Details{Message: true},
+	},
+	{
+		Scenario: "split-brain", Bug: "stale-leader-serves-a-receive", Rule: "hold-overlap",
+		Details: report.Details{Message: true},
+	},
+	{
+		Scenario: "resets", Bug: "send-retried-without-id", Rule: "duplicate-send",
+		Details: report.Details{Message: true},
+	},
 	{Scenario: "balancer-split", Bug: "two-holders-of-the-virtual-ip", Rule: "one-vip-holder"},
-	{Scenario: "hung-disk", Bug: "no-store-deadline", Rule: "sends-again"},
-	{Scenario: "wiped-and-away", Bug: "wiped-host-forms-the-group-anew", Rule: "drains"},
-	{Scenario: "two-candidates", Bug: "vote-given-twice", Rule: "one-leader-per-term"},
-	{Scenario: "large-packets-lost", Bug: "commit-of-an-earlier-term", Rule: "unexpected-exit"},
-	{Scenario: "rotten-and-away", Bug: "corruption-cut-off-as-a-torn-tail", Rule: "drains"},
-	{Scenario: "no-election", Bug: "retry-storm", Rule: "no-storm"},
-	{Scenario: "slow-consumers", Bug: "handle-not-fenced", Rule: "expired-handle-deletes"},
-	{Scenario: "clock-ahead", Bug: "leader-believes-its-own-clock", Rule: "hold-overlap"},
-	{Scenario: "event-for-three-queues", Bug: "late-queue-forgotten", Rule: "drains"},
-	{Scenario: "two-backends-away", Sides: []Side{
+	{
+		Scenario: "hung-disk", Bug: "no-store-deadline", Rule: "sends-again",
+		Details: report.Details{Queues: true},
+	},
+	{
+		Scenario: "wiped-and-away", Bug: "wiped-host-forms-the-group-anew", Rule: "drains",
+		Details: report.Details{Message: true, Queues: true},
+	},
+	{
+		Scenario: "two-candidates", Bug: "vote-given-twice", Rule: "one-leader-per-term",
+		Details: report.Details{Votes: true},
+	},
+	{
+		Scenario: "large-packets-lost", Bug: "commit-of-an-earlier-term", Rule: "unexpected-exit",
+		Details: report.Details{Entries: true, Queues: true},
+	},
+	{
+		Scenario: "rotten-and-away", Bug: "corruption-cut-off-as-a-torn-tail", Rule: "drains",
+		Details: report.Details{Message: true, Queues: true},
+	},
+	{
+		Scenario: "no-election", Bug: "retry-storm", Rule: "no-storm",
+		Details: report.Details{Calls: true},
+	},
+	{
+		Scenario: "slow-consumers", Bug: "handle-not-fenced", Rule: "expired-handle-deletes",
+		Details: report.Details{Message: true, LateDeletes: true},
+	},
+	{
+		Scenario: "clock-ahead", Bug: "leader-believes-its-own-clock", Rule: "hold-overlap",
+		Details: report.Details{Message: true, Clocks: true},
+	},
+	{
+		Scenario: "event-for-three-queues", Bug: "late-queue-forgotten", Rule: "drains",
+		Details: report.Details{Subscribers: true, Midway: true},
+	},
+	{Scenario: "two-backends-away", Details: report.Details{Queues: true, Midway: true}, Sides: []Side{
 		{Title: "Three queues, and the same failure", Shows: "send to with-a-leader"},
 	}},
-	{Scenario: "asynchronous-loss", Sides: []Side{
+	{Scenario: "asynchronous-loss", Details: report.Details{Message: true, Queues: true}, Sides: []Side{
 		{Title: "Three queues, and the same failure", Shows: "asynchronous accepted .* and [1-9][0-9]* of them were lost"},
 	}},
-	{Scenario: "cluster-away", Sides: []Side{
-		{Title: "One cluster", Shows: "send to "},
-		{Title: "Two clusters, with the same failure in one of them", Organisation: scenario.Organisation{Cells: 2},
-			Shows: "send to ", Hides: "(send to .*){6}"},
+	{Scenario: "cluster-away", Details: report.Details{Queues: true, Midway: true}, Sides: []Side{
+		{Title: "One cell", Shows: "send to "},
+		{Title: "Two cells, with the same failure in one of them", Organisation: scenario.Organisation{Cells: 2},
+			Shows: "queues with a slow send: [1-4]$"},
 	}},
-	{Scenario: "metadata-host-missed", Sides: []Side{
+	{Scenario: "metadata-host-missed", Details: report.Details{Shards: true, Midway: true}, Sides: []Side{
 		{Title: "One leader for all queues", Shows: "settings of "},
 		{Title: "Four shards, each with its own leader", Organisation: scenario.Organisation{Shards: 4},
 			Shows: "settings of "},

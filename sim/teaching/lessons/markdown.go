@@ -17,9 +17,13 @@ var generatedPart = regexp.MustCompile(`(?s)<!-- generated: (\w+) -->\n.*?<!-- e
 // TimelineFile is the name of a lesson's timeline in docs/lessons.
 func TimelineFile(number int) string { return fmt.Sprintf("%02d.svg", number) }
 
-// Refresh returns the Markdown page of a lesson with its generated parts up to date.
+// Refresh returns the Markdown page of a lesson with its numbers and its generated parts up to date.
 func Refresh(number int, page string, shown *Shown) (string, error) {
 	lesson := &All()[number-1]
+	page, err := withNumbers(page, shown)
+	if err != nil {
+		return "", fmt.Errorf("lesson %d: %w", number, err)
+	}
 	parts := map[string]string{
 		"timeline": fmt.Sprintf("![Timeline of the recorded run. The list below describes each step.](%s)\n",
 			TimelineFile(number)),

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,13 +25,11 @@ func readPage(t *testing.T, name string) string {
 }
 
 func TestGeneratedPartsAreCurrent(t *testing.T) {
-	for i, lesson := range All() {
-		number := i + 1
-		shown, err := Recorded(number)
-		require.NoError(t, err)
+	eachLesson(t, func(t *testing.T, lesson *Lesson, shown *Shown) {
+		number := slices.IndexFunc(All(), func(other Lesson) bool { return other.Title == lesson.Title }) + 1
 		page, err := Refresh(number, readPage(t, MarkdownFile(number)), shown)
 		require.NoError(t, err)
-		image, err := Timeline(&lesson, shown)
+		image, err := Timeline(lesson, shown)
 		require.NoError(t, err, "lesson %d", number)
 		for name, want := range map[string]string{MarkdownFile(number): page, TimelineFile(number): image} {
 			if *update {
@@ -39,38 +38,25 @@ func TestGeneratedPartsAreCurrent(t *testing.T) {
 				t.Errorf("docs/lessons/%s is out of date: run go test ./sim/teaching/lessons -update", name)
 			}
 		}
-	}
+	})
 }
 
-// measurement matches what pages may take only from a recording: a duration with a decimal point, or a count.
-var measurement = regexp.MustCompile(`\b(\d+\.\d+) ?(m?s)\b|\b(\d[\d,]*) (operations|thousand|messages)\b`)
+// measurement matches a number with a unit.
+var measurement = regexp.MustCompile(`\b\d[\d,.]* ?(m?s|seconds?|operations|thousand|messages|queues|orders|times)\b`)
 
-func measurements(text string) []string {
-	var all []string
-	for _, found := range measurement.FindAllStringSubmatch(strings.Join(strings.Fields(text), " "), -1) {
-		all = append(all, strings.ReplaceAll(strings.Join(found[1:], ""), ",", ""))
-	}
-	return all
-}
-
-// After a new recording, this test names the numbers that a page must update.
+// Refresh computes the numbers in <data> from the recording. The parts about the runs must have no others.
 func TestMeasurementsComeFromTheRecording(t *testing.T) {
-	checked := 0
-	for i := range All() {
-		recording, err := recorded.ReadFile("recorded/" + RecordedFile(i+1))
-		require.NoError(t, err)
-		known := map[string]bool{}
-		for _, value := range measurements(string(recording)) {
-			known[value] = true
-		}
-		for _, value := range measurements(generatedPart.ReplaceAllString(readPage(t, MarkdownFile(i+1)), "")) {
-			if !known[value] {
-				t.Errorf("docs/lessons/%s says %s, which is not in its recording", MarkdownFile(i+1), value)
+	conditions := regexp.MustCompile(`<!-- shows: .* -->`)
+	for i, lesson := range All() {
+		page := conditions.ReplaceAllString(quotedNumber.ReplaceAllString(lesson.page, ""), "")
+		for section := range strings.SplitSeq(page, "\n## ") {
+			heading, body, _ := strings.Cut(section, "\n")
+			if slices.Contains([]string{"The question", "What happened", "Measurements", "Quiz"}, heading) {
+				typed := measurement.FindAllString(strings.Join(strings.Fields(body), " "), -1)
+				require.Empty(t, typed, "docs/lessons/%s: %s", MarkdownFile(i+1), heading)
 			}
-			checked++
 		}
 	}
-	require.Positive(t, checked)
 }
 
 func TestTheIndexListsEveryLesson(t *testing.T) {
@@ -96,8 +82,9 @@ and that?
 <!-- end -->
 
 1. First
-   step.
-   <!-- scene 2: left | right -->
+   <data value="1: name">step</data>.
+   <!-- shows: a; b | c -->
+   <!-- caption: left | right -->
 
 ## Quiz
 
@@ -114,20 +101,20 @@ func TestAPageIsParsedIntoPlainText(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Text{
 		Title: "Title", Background: "A term.", Question: "Why this and that?",
-		Steps: []Step{{Text: "First step.", Scene: 2, Captions: []string{"left", "right"}}},
+		Steps: []Step{{Text: "First step.", Shows: [][]string{{"a", "b"}, {"c"}}, Captions: []string{"left", "right"}}},
 		Quiz:  []Quiz{{Ask: "Ask?", Answer: "Answer."}},
 	}, text)
 }
 
 func TestAnIncompletePageIsRejected(t *testing.T) {
 	for removed, problem := range map[string]string{
-		"Lesson 1: ":                     "the first line",
-		"## Quiz":                        `"Quiz" is missing`,
-		"<!-- scene 2: left | right -->": "step 1 does not end with",
+		"Lesson 1: ":               "the first line",
+		"## Quiz":                  `"Quiz" is missing`,
+		"<!-- shows: a; b | c -->": "step 1 does not end with",
 	} {
 		_, err := parse(strings.Replace(examplePage, removed, "", 1))
 		require.ErrorContains(t, err, problem)
 	}
-	_, err := Refresh(14, examplePage, &Shown{})
+	_, err := Refresh(14, examplePage, &Shown{Quantities: []map[string]string{{"name": "1"}}})
 	require.ErrorContains(t, err, "lacks the markers <!-- generated: replay -->")
 }

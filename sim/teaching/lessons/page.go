@@ -36,6 +36,8 @@ type Shown struct {
 	// mistake.
 	Replays []string
 	Costs   [][]string `json:",omitempty"`
+	// Quantities has the numbers of each run that the text may quote.
+	Quantities []map[string]string
 	// Whole are the addresses of the whole pictures, relative to the page. There may be none.
 	Whole []string `json:"-"`
 }
@@ -86,7 +88,10 @@ func WriteAll(dir string) error {
 
 // Write makes the page of a lesson.
 func Write(dir string, number int, shown *Shown) error {
-	lesson := &All()[number-1]
+	lesson, scenes, err := All()[number-1].about(shown)
+	if err != nil {
+		return fmt.Errorf("write lesson %d: %w", number, err)
+	}
 	data, err := json.Marshal(struct {
 		*report.Pictures
 		Titles []string `json:"titles"`
@@ -97,13 +102,14 @@ func Write(dir string, number int, shown *Shown) error {
 	fields := struct {
 		*Lesson
 		*Shown
-		Number, Last, Next int // Next is 0 after the last lesson
+		Number, Last, Next int   // Next is 0 after the last lesson
+		Scenes             []int // the number of each step's scene; nil if the text is about other runs
 		Changes            []change
 		Style              template.CSS
 		Script             template.JS
 		Data               template.JS
 	}{Lesson: lesson, Shown: shown, Number: number, Last: len(setups), Next: (number + 1) % (len(setups) + 1),
-		Style: style(), Data: template.JS(data)}
+		Scenes: scenes, Style: style(), Data: template.JS(data)}
 	if lesson.Bug != "" {
 		bug, err := bugs.Named(lesson.Bug)
 		if err != nil {
@@ -115,6 +121,22 @@ func Write(dir string, number int, shown *Shown) error {
 	}
 	fields.Script = template.JS(page.Script(scripts...) + read("lesson.js"))
 	return write(filepath.Join(dir, Folder(number)), "lesson.html", fields)
+}
+
+// about returns the lesson with the numbers of some runs, and the number of each step's scene, from 1 on. If the runs
+// do not show what the text says, it returns the lesson as it is, and no scenes.
+func (l Lesson) about(shown *Shown) (*Lesson, []int, error) {
+	scenes, sceneErr := l.scenes(shown)
+	page, numberErr := withNumbers(l.page, shown)
+	if sceneErr != nil || numberErr != nil {
+		return &l, nil, nil
+	}
+	for i := range scenes {
+		scenes[i]++
+	}
+	text, err := parse(page)
+	l.Text = text
+	return &l, scenes, err
 }
 
 func write(dir, name string, data any) error {

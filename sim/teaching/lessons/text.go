@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -16,14 +15,19 @@ import (
 //	QUESTION
 //	## What happened
 //	1. STEP
-//	   <!-- scene 4: CAPTION OF THE FIRST RUN | CAPTION OF THE SECOND RUN -->
+//	   <!-- shows: PHRASE; PHRASE | PHRASE IN THE SECOND RUN -->
+//	   <!-- caption: CAPTION OF THE FIRST RUN | CAPTION OF THE SECOND RUN -->
 //	## The mistake
 //	MISTAKE
 //	## Quiz
 //	<details><summary>QUESTION</summary> ANSWER </details>
 //
-// Each step is a column of the timeline. Its comment selects the recorded scene that the column shows, numbered as on
-// the interactive page. A single caption applies to all runs. Other sections and the generated parts are skipped.
+// Each step is a column of the timeline. It shows the first recorded scene after that of the previous step which
+// contains all the step's phrases: in a sentence, or as "NAME: LABEL" of a host or a row. A single caption applies to
+// all runs. Other sections and the generated parts are skipped.
+//
+// A number of a run is written as <data value="2: slowest send">3.0 s</data>: the run, from 1 on, and a name of
+// report.Quantities. The text between the tags is generated.
 
 // Text is what a lesson's page says, without Markdown syntax.
 type Text struct {
@@ -41,8 +45,8 @@ type Text struct {
 // Step is one numbered step of the explanation.
 type Step struct {
 	Text string
-	// Scene is the number of the recorded scene that shows the step, from 1 on.
-	Scene int
+	// Shows has the phrases that the step's scene must contain, for each of the first runs.
+	Shows [][]string
 	// Captions label the step in the timeline: one for each run, or one for all runs.
 	Captions []string
 }
@@ -53,7 +57,7 @@ type Quiz struct{ Ask, Answer string }
 var (
 	titleLine    = regexp.MustCompile(`^# Lesson \d+: (.+)\n`)
 	stepNumber   = regexp.MustCompile(`(?m)^\d+\. `)
-	sceneComment = regexp.MustCompile(`(?s)^(.+)<!-- scene (\d+): (.+) -->\s*$`)
+	sceneComment = regexp.MustCompile(`(?s)^(.+)<!-- shows: (.+) -->\s*<!-- caption: (.+) -->\s*$`)
 	foldedAnswer = regexp.MustCompile(`(?s)<details>\s*<summary>(.+?)</summary>(.+?)</details>`)
 	markdownLink = regexp.MustCompile(`\[([^\]]+)\]\([^)]+\)`)
 	inlineMarks  = strings.NewReplacer("`", "", "*", "")
@@ -97,13 +101,13 @@ func parseSteps(section string) ([]Step, error) {
 	for i, item := range stepNumber.Split(section, -1)[1:] {
 		found := sceneComment.FindStringSubmatch(item)
 		if found == nil {
-			return nil, fmt.Errorf("step %d does not end with <!-- scene N: CAPTION -->", i+1)
+			return nil, fmt.Errorf("step %d does not end with <!-- shows: ... --> and <!-- caption: ... -->", i+1)
 		}
-		scene, err := strconv.Atoi(found[2])
-		if err != nil {
-			return nil, fmt.Errorf("step %d: %w", i+1, err)
+		step := Step{Text: plain(found[1]), Captions: strings.Split(plain(found[3]), " | ")}
+		for phrases := range strings.SplitSeq(plain(found[2]), "|") {
+			step.Shows = append(step.Shows, strings.Split(strings.TrimSpace(phrases), "; "))
 		}
-		steps = append(steps, Step{Text: plain(found[1]), Scene: scene, Captions: strings.Split(plain(found[3]), " | ")})
+		steps = append(steps, step)
 	}
 	if len(steps) == 0 {
 		return nil, errors.New("there are no numbered steps")
@@ -113,6 +117,7 @@ func parseSteps(section string) ([]Step, error) {
 
 // plain returns Markdown as one line of text, without links and emphasis.
 func plain(markdown string) string {
-	text := inlineMarks.Replace(markdownLink.ReplaceAllString(markdown, "$1"))
+	text := quotedNumber.ReplaceAllString(markdown, "$3")
+	text = inlineMarks.Replace(markdownLink.ReplaceAllString(text, "$1"))
 	return strings.Join(strings.Fields(text), " ")
 }

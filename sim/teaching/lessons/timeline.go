@@ -1,23 +1,23 @@
 package lessons
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"slices"
 	"strings"
 
 	"chasqui/sim/report"
-	"chasqui/sim/scenario"
 )
 
 // This file draws a lesson's recorded runs as an SVG image. Each step of the text is a column, and each run is a group
-// of lanes: the time, one lane for each host, and the captions.
+// of lanes: the time, one lane for each host and for each row of the scenes, and the captions.
 
 // Sizes in pixels.
 const (
 	imageWidth  = 910
 	margin      = 12
-	lanesLeft   = 100
+	lanesLeft   = 112
 	lanesWidth  = imageWidth - lanesLeft - margin
 	lineHeight  = 15
 	letterWidth = 7 // generous for 12 px text, so that captions fit in any font
@@ -35,6 +35,8 @@ const timelineStyle = `<style>
 .lesson .title { font-size: 15px; font-weight: 600; text-anchor: start; }
 .lesson .name { text-anchor: start; }
 .lesson .soft { fill: var(--soft, #5c6470); }
+.lesson .delayed { fill: var(--disk, #9a6200); font-weight: 600; }
+.lesson .wrong { fill: var(--down, #b3261e); font-weight: 600; }
 .lesson .badge { fill: var(--focus, #0b63ce); }
 .lesson .number { fill: var(--ground, #fff); font-weight: 600; }
 .lesson .axis { fill: none; stroke: var(--soft, #5c6470); }
@@ -49,19 +51,17 @@ const timelineStyle = `<style>
 </style>
 `
 
-// copyLabels say where a host has the message that the lesson follows.
-var copyLabels = map[string]string{"disk": "● on disk", "memory": "○ in memory"}
-
 // box is a bar of a lane, or a caption.
 type box struct {
 	class string
-	lines []string
+	lines []report.Cell
 }
 
 // timeline is an image that is being drawn from top to bottom.
 type timeline struct {
 	lesson    *Lesson
 	pictures  *report.Pictures
+	scenes    []int // of the steps
 	svg       strings.Builder
 	y         int
 	hasCopies bool
@@ -70,21 +70,25 @@ type timeline struct {
 // Timeline draws the recorded runs of a lesson.
 func Timeline(lesson *Lesson, shown *Shown) (string, error) {
 	titles := lesson.Titles()
+	scenes, err := lesson.scenes(shown)
+	if err != nil {
+		return "", err
+	}
 	for i, step := range lesson.Steps {
-		if step.Scene < 1 || step.Scene > len(shown.Pictures.Steps) {
-			return "", fmt.Errorf("step %d shows scene %d, but %d were recorded", i+1, step.Scene, len(shown.Pictures.Steps))
-		}
 		if len(step.Captions) != 1 && len(step.Captions) != len(titles) {
 			return "", fmt.Errorf("step %d has %d captions for %d runs", i+1, len(step.Captions), len(titles))
 		}
 	}
-	t := &timeline{lesson: lesson, pictures: shown.Pictures, y: margin}
+	t := &timeline{lesson: lesson, pictures: shown.Pictures, scenes: scenes, y: margin}
 	for run, title := range titles {
 		t.text("title", margin, t.y+lineHeight, title)
 		t.y += 2 * lineHeight
 		t.drawAxis(run)
 		for _, host := range t.hosts(run) {
-			t.drawLane(run, host)
+			t.drawHost(run, host)
+		}
+		for row := range t.scene(run, 0).Rows {
+			t.drawRow(run, row)
 		}
 		t.drawCaptions(run)
 	}
@@ -102,9 +106,9 @@ func Timeline(lesson *Lesson, shown *Shown) (string, error) {
 
 func (t *timeline) columnWidth() int { return lanesWidth / len(t.lesson.Steps) }
 
-func (t *timeline) scene(run int, step Step) report.Scene { return t.pictures.Steps[step.Scene-1][run] }
+func (t *timeline) scene(run, step int) report.Scene { return t.pictures.Steps[t.scenes[step]][run] }
 
-// hosts returns the servers that get a lane: those of each role in which some host changes its state.
+// hosts returns the hosts that get a lane: those of each role in which some host changes its state.
 func (t *timeline) hosts(run int) []report.PicturedHost {
 	changes := map[string]bool{}
 	for _, host := range t.pictures.Hosts[run] {
@@ -116,7 +120,7 @@ func (t *timeline) hosts(run int) []report.PicturedHost {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(t.pictures.Hosts[run]), func(host report.PicturedHost) bool {
-		return host.Role == "client" || !changes[host.Role]
+		return !changes[host.Role]
 	})
 }
 
@@ -125,27 +129,52 @@ func (t *timeline) drawAxis(run int) {
 	fmt.Fprintf(&t.svg, `<path class="axis" d="M%d %dH%dm-7 -4l7 4l-7 4"/>`+"\n", lanesLeft, t.y+5, imageWidth-margin)
 	t.text("name soft", margin, t.y+9, "step")
 	t.text("name soft", margin, t.y+30, "time")
-	for i, step := range t.lesson.Steps {
+	for i := range t.scenes {
 		x := lanesLeft + i*t.columnWidth() + t.columnWidth()/2
 		fmt.Fprintf(&t.svg, `<circle class="badge" cx="%d" cy="%d" r="10"/>`, x, t.y+5)
 		t.text("number", x, t.y+9, fmt.Sprint(i+1))
-		t.text("soft", x, t.y+30, fmt.Sprintf("%.2f s", float64(t.scene(run, step).AtMs)/1000))
+		t.text("soft", x, t.y+30, fmt.Sprintf("%.2f s", float64(t.scene(run, i).AtMs)/1000))
 	}
 	t.y += 38
 }
 
-// drawLane draws the states of a host. Consecutive steps with the same state share a bar.
-func (t *timeline) drawLane(run int, host report.PicturedHost) {
+// drawHost draws the states of a host.
+func (t *timeline) drawHost(run int, host report.PicturedHost) {
 	var bars []box
-	for _, step := range t.lesson.Steps {
+	for step := range t.scenes {
 		scene := t.scene(run, step)
 		bars = append(bars, t.bar(scene, host))
 		if scene.Hosts[host.Name].Copy != "" {
 			t.hasCopies = true
 		}
 	}
-	height := heightOf(bars)
-	t.text("name", margin, t.y+height/2+4, host.Name)
+	name := host.Name
+	if cell := t.scene(run, 0).Hosts[host.Name].Cell; cell > 0 {
+		name += fmt.Sprintf(" (cell%s%d)", noBreakSpace, cell)
+	}
+	t.drawLane(name, bars)
+}
+
+// drawRow draws the states of something other than a host.
+func (t *timeline) drawRow(run, row int) {
+	var bars []box
+	for step := range t.scenes {
+		bar := box{class: "caption"}
+		for _, cell := range t.scene(run, step).Rows[row].Cells {
+			bar.lines = append(bar.lines, t.lines(cell)...)
+		}
+		bars = append(bars, bar)
+	}
+	t.drawLane(t.scene(run, 0).Rows[row].Name, bars)
+}
+
+// drawLane draws one bar for each step. Consecutive steps with the same state share a bar.
+func (t *timeline) drawLane(name string, bars []box) {
+	names := wrap(name, lanesLeft)
+	height := max(heightOf(bars), len(names)*lineHeight)
+	for i, line := range names {
+		t.text("name", margin, t.y+(height-len(names)*lineHeight)/2+i*lineHeight+12, line)
+	}
 	for from := 0; from < len(bars); {
 		to := from + 1
 		for to < len(bars) && slices.Equal(bars[to].lines, bars[from].lines) {
@@ -160,72 +189,36 @@ func (t *timeline) drawLane(run int, host report.PicturedHost) {
 // bar describes the state of a host in a scene.
 func (t *timeline) bar(scene report.Scene, host report.PicturedHost) box {
 	look := scene.Hosts[host.Name]
-	class, words := "bar", []string(nil)
+	bar := box{class: "bar"}
 	switch {
 	case look.State == "silent":
-		class, words = "bar down", []string{"down"}
-	case look.Leads:
-		class, words = "bar leader", []string{"leader"}
-	case look.Flag && host.Role == scenario.RoleBalancer:
-		class, words = "bar leader", []string{"has the virtual IP"}
+		bar.class += " down"
+	case look.Leads, look.Flag:
+		bar.class += " leader"
 	}
-	if look.State == "troubled" {
-		class += " faulty"
-		words = append(words, t.fault(look, host.Role))
+	if look.Fault != "" {
+		bar.class += " faulty"
 	}
-	var unreachable []string
-	for _, cut := range scene.Cuts {
-		if i := slices.Index(cut[:], host.Name); i >= 0 {
-			unreachable = append(unreachable, cut[1-i])
-		}
+	if look.Apart || len(unreachable(scene, host)) > 0 {
+		bar.class += " partitioned"
 	}
-	if look.Apart {
-		class += " partitioned"
-		words = append(words, "partitioned")
-	} else if len(unreachable) > 0 {
-		class += " partitioned"
-		words = append(words, "no link to "+strings.Join(unreachable, ", "))
+	for _, label := range labels(scene, host) {
+		bar.lines = append(bar.lines, t.lines(report.Cell{Text: label})...)
 	}
-	lines := t.wrap(strings.Join(words, ", "))
-	if look.Copy != "" {
-		lines = append(lines, copyLabels[look.Copy])
-	}
-	if len(lines) == 0 {
-		lines = []string{"up"}
-	}
-	return box{class, lines}
-}
-
-// fault names the fault of a host. The recorded note of a leader says only that it leads, so its fault is taken from a
-// host of the same role that has a fault and does not lead.
-func (t *timeline) fault(look report.Look, role string) string {
-	if !look.Leads {
-		return look.Note
-	}
-	for _, scenes := range t.pictures.Steps {
-		for run, scene := range scenes {
-			for _, host := range t.pictures.Hosts[run] {
-				other := scene.Hosts[host.Name]
-				if host.Role == role && other.State == "troubled" && !other.Leads {
-					return t.fault(other, role)
-				}
-			}
-		}
-	}
-	return "faulty"
+	return bar
 }
 
 // drawCaptions draws what happens at each step. In a lesson with a mistake, the last scene has the checkers' verdict.
 func (t *timeline) drawCaptions(run int) {
 	var captions []box
-	for _, step := range t.lesson.Steps {
+	for i, step := range t.lesson.Steps {
 		text, class := step.Captions[min(run, len(step.Captions)-1)], "caption"
-		if t.scene(run, step).Broken {
+		if t.scene(run, i).Broken {
 			text, class = "✗ "+text, "caption violated"
-		} else if t.lesson.Bug != "" && step.Scene == len(t.pictures.Steps) {
+		} else if t.lesson.Bug != "" && t.scenes[i] == len(t.pictures.Steps)-1 {
 			text, class = "✓ "+text, "caption held"
 		}
-		captions = append(captions, box{class, t.wrap(text)})
+		captions = append(captions, box{class, t.lines(report.Cell{Text: text})})
 	}
 	height := heightOf(captions)
 	t.y += 3
@@ -243,7 +236,7 @@ func (t *timeline) drawBox(b box, from, to, height int) {
 		b.class, x, t.y, width, height)
 	top := t.y + (height-len(b.lines)*lineHeight)/2
 	for i, line := range b.lines {
-		t.text("label", x+width/2, top+i*lineHeight+12, line)
+		t.text(cmp.Or(string(line.Tone), "label"), x+width/2, top+i*lineHeight+12, line.Text)
 	}
 }
 
@@ -251,11 +244,24 @@ func (t *timeline) text(class string, x, y int, text string) {
 	fmt.Fprintf(&t.svg, `<text class="%s" x="%d" y="%d">%s</text>`+"\n", class, x, y, html.EscapeString(text))
 }
 
-// wrap breaks a text into lines that fit into a column. A number stays on the line of its unit.
-func (t *timeline) wrap(text string) []string {
-	const noBreakSpace = "\u00a0"
+// lines breaks a cell into lines that fit into a column.
+func (t *timeline) lines(cell report.Cell) (lines []report.Cell) {
+	width := t.columnWidth()
+	if cell.Tone != "" { // it is bold
+		width -= margin
+	}
+	for _, text := range wrap(cell.Text, width) {
+		lines = append(lines, report.Cell{Text: text, Tone: cell.Tone})
+	}
+	return lines
+}
+
+const noBreakSpace = "\u00a0"
+
+// wrap breaks a text into lines that fit into a width. A number stays on the line of its unit.
+func wrap(text string, width int) []string {
 	var words, lines []string
-	for _, word := range strings.Fields(text) {
+	for _, word := range strings.Split(text, " ") {
 		unit := strings.TrimRight(word, ".,:;")
 		if len(words) > 0 && (unit == "s" || unit == "ms") {
 			words[len(words)-1] += noBreakSpace + word
@@ -265,7 +271,7 @@ func (t *timeline) wrap(text string) []string {
 	}
 	for _, word := range words {
 		last := len(lines) - 1
-		if last >= 0 && len([]rune(lines[last]+word))*letterWidth < t.columnWidth()-margin {
+		if last >= 0 && len([]rune(lines[last]+word))*letterWidth < width-margin {
 			lines[last] += " " + word
 		} else {
 			lines = append(lines, word)
