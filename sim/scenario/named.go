@@ -152,7 +152,7 @@ var besidesFaults = map[string]Scenario{
 		Versions: Releases()[0].Name(), Topology: Topology{SnapshotEntries: 100}, Workload: undeliverable(),
 	},
 	releaseKilled: {Versions: Releases()[0].Name(), Workload: reminders()},
-	"playground":  {Topology: Topology{Slots: 1}, Workload: fewMessages()},
+	"playground":  {Topology: Topology{Slots: 1}, Workload: fewMessages(), NoSelfChecks: true},
 	"pushed": {Workload: workload.Plan{Pushed: []workload.Pushed{
 		{Queue: "pushed", EveryMs: 150, Refused: 0.2, Silent: 0.1},
 		{Queue: "functions", Lambda: true, EveryMs: 150, Refused: 0.1, Silent: 0.1},

@@ -32,9 +32,11 @@ type Scenario struct {
 	// Recovery bounds the time after FaultyPhase within which all acknowledged messages must have drained.
 	Recovery time.Duration `json:"recovery"`
 	Faults   []Fault       `json:"faults,omitempty"`
-	// Live says that the faults were made while the run went on. The seed then decides everything else as if there were
-	// none.
+	// Live says that scheduling a fault draws no random number. Then it makes no difference whether a fault was in the
+	// scenario from the start, or was added during the run. All scenarios in the text format are live.
 	Live bool `json:"live,omitempty"`
+	// NoSelfChecks saves the CPU time of package selfcheck, for a run that a person watches in real time.
+	NoSelfChecks bool `json:"no_self_checks,omitempty"`
 	// BeyondModel says that the faults include some that the product does not promise to survive: violations are shown
 	// but not failures.
 	BeyondModel bool `json:"beyond_model,omitempty"`

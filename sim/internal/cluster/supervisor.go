@@ -145,7 +145,7 @@ func (c *Cluster) boot(m *Member) {
 	if c.Scenario.Yields {
 		env = append(env, bugs.YieldsVariable+"=1")
 	}
-	if !c.Scenario.Live { // people wait for the playground, and its runs must repeat themselves outside of it
+	if !c.Scenario.NoSelfChecks {
 		env = append(env, selfcheck.Variable+"=1", spills.Variable+"=1")
 	}
 	if failpoints := c.Scenario.Failpoints[m.Spec.Name]; failpoints != "" && !c.Healed {

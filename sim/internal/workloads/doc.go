@@ -146,5 +146,5 @@
 // accepting a known key, and learns a new key within 20 s. It demands the new key only when no fault is left.
 //
 // Self-checks (sim/selfcheck) compare the indexes and counts in each host's memory with its data. They check a large
-// state only now and then, and do not run in the playground.
+// state only now and then, and do not run in the scenario "playground".
 package workloads
