@@ -57,3 +57,9 @@ func clientAddresses(t *scenario.Topology) []string {
 	}
 	return addresses
 }
+
+// scheduleMessage has a client send one of Scenario.Messages at its time.
+func (r *run) scheduleMessage(number int) {
+	m := r.Scenario.Messages[number]
+	r.World.Aside(m.At, func() { r.Clients.SendSingle(number, m.Queue, m.Text) })
+}

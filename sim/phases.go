@@ -63,6 +63,9 @@ func (r *run) startAll() error {
 	r.eachWorkload(harness.Workload.Start)
 	r.startGuest(r.Operator)
 	r.Faults.Schedule()
+	for number := range r.Scenario.Messages {
+		r.scheduleMessage(number)
+	}
 	r.eachWorkload(harness.Workload.Watch)
 	r.reportProgress()
 	return nil

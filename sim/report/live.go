@@ -22,16 +22,23 @@ func Tell(m *outcome.Moment) (what, means string) {
 		return m.Text + ".", "The virtual IP is the address that clients use."
 	case "boot":
 		if !strings.HasSuffix(m.Text, "(1)") {
-			return words[0] + " restarts.", "It recovers from its disk, and catches up from the other hosts."
+			return words[0] + " restarts.", "It begins with what its disk has, and asks the other hosts for the rest."
 		}
 	case "exit":
+		if strings.Contains(m.Text, " exits with code 0:") {
+			return m.Hosts[0] + " exits.", "It has shut down in an orderly way."
+		}
 		return m.Hosts[0] + " exits.", "It cannot continue without violating a guarantee."
 	case "violation":
 		if rule, _, _ := strings.Cut(m.Text, ": "); rankOf(rule) == 0 {
 			return "A guarantee is violated.", Promise(rule)
 		}
 	case "phase":
-		return "All faults end.", "The cluster gets time to recover. Then every guarantee is checked."
+		const next = "The cluster gets time to recover. Then every guarantee is checked."
+		if !strings.HasSuffix(m.Text, "what stays: nothing") {
+			return "The faults end, except those that last for ever.", next
+		}
+		return "All faults end.", next
 	}
 	return "", ""
 }
@@ -78,16 +85,4 @@ func Evidence(r *outcome.Result) (rules, faults, operations []string) {
 		}
 	}
 	return f.rules(), faults, operations
-}
-
-// brokenTold is how many broken promises are told.
-const brokenTold = 3
-
-// Broken says in sentences which promises a run has broken, the most telling one first.
-func Broken(r *outcome.Result) (sentences []string) {
-	rules := gather(r).rules()
-	for _, rule := range rules[:min(len(rules), brokenTold)] {
-		sentences = append(sentences, Promise(rule))
-	}
-	return sentences
 }

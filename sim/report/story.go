@@ -397,7 +397,7 @@ func (f *facts) tellWaits() string {
 	for i := range f.result.History {
 		op := &f.result.History[i]
 		what := waitsFor[op.Kind]
-		if what == "" || time.Duration(op.Call) < first || f.fetched(op) {
+		if what == "" || time.Duration(op.Return) < first || f.fetched(op) {
 			continue
 		}
 		answered++

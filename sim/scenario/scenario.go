@@ -32,6 +32,8 @@ type Scenario struct {
 	// Recovery bounds the time after FaultyPhase within which all acknowledged messages must have drained.
 	Recovery time.Duration `json:"recovery"`
 	Faults   []Fault       `json:"faults,omitempty"`
+	// Messages are sent in addition to those of the workload's producers.
+	Messages []Message `json:"messages,omitempty"`
 	// Live says that scheduling a fault draws no random number. Then it makes no difference whether a fault was in the
 	// scenario from the start, or was added during the run. All scenarios in the text format are live.
 	Live bool `json:"live,omitempty"`
@@ -121,6 +123,11 @@ func (s *Scenario) Validate() error {
 	for i, f := range s.Faults {
 		if err := f.validateLeaders(groups); err != nil {
 			return fmt.Errorf("scenario: fault %d: %w", i, err)
+		}
+	}
+	for i, m := range s.Messages {
+		if err := m.validate(&s.Workload); err != nil {
+			return fmt.Errorf("scenario: message %d: %w", i, err)
 		}
 	}
 	return nil

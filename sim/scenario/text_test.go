@@ -22,14 +22,45 @@ func TestAScenarioCanBeWrittenAsText(t *testing.T) {
 	require.Equal(t, 31*time.Second, s.FaultyPhase)
 }
 
-func TestALiveScenarioIsWrittenAsText(t *testing.T) {
-	text := "like split-brain\n8.000001s cut backend-1 from backend-2 backend-3 for 1.5s\n9s kill leader:slot-0\n9.5s " +
-		"power backend-3 for ever\n10s slow-disk backend-2 for 3s by 100\n13s end\n"
-	s, err := ReadText(strings.NewReader(text))
+func TestWhatWasAddedToAScenarioIsAppendedToItsText(t *testing.T) {
+	const own = "# Jobs\r\nqueue jobs\r\n9s kill leader:slot-0\r\n7s message jobs hello, world\r\n"
+	const faults = "8.000001s cut backend-1 from backend-2 backend-3 for 1.5s\n9.5s power backend-3 for ever\n" +
+		"10s slow-disk backend-2 for 3s by 100\n"
+	added, err := ReadText(strings.NewReader(faults))
 	require.NoError(t, err)
-	require.True(t, s.Live)
-	require.Equal(t, 13*time.Second, s.FaultyPhase)
-	require.Equal(t, text, s.WriteText("split-brain"))
+	for _, original := range []string{own, own + "\n\n", own + "30s end # of all faults\n# nothing else\n"} {
+		s, err := ReadText(strings.NewReader(original))
+		require.NoError(t, err)
+		require.True(t, s.Live)
+		require.Equal(t, []Message{{7 * time.Second, "jobs", "hello, world"}}, s.Messages)
+
+		s.Faults = append(s.Faults, added.Faults...)
+		for _, text := range []string{"end", ` "a"   #1 \ `, "<b>\u00a0\u2028山🏔"} {
+			require.NoError(t, s.AddMessage(Message{11 * time.Second, "jobs", text}))
+		}
+		s.FaultyPhase = 13 * time.Second
+		text, err := s.ExtendText(original)
+		require.NoError(t, err)
+		require.Contains(t, text, faults)
+		again, err := ReadText(strings.NewReader(text))
+		require.NoError(t, err, text)
+		require.Equal(t, s, again)
+	}
+}
+
+func TestAMessageThatCannotBeSentIsRejected(t *testing.T) {
+	for line, want := range map[string]string{
+		"8s message orders":           "needs a queue and a text",
+		"8s message jobs hello":       `no queue "jobs"`,
+		`8s message orders "a#b"`:     `Write \x23 for #`,
+		`8s message orders "a\x00"`:   "without control characters",
+		`8s message orders "a\xff"`:   "must be UTF-8",
+		`8s message orders ""`:        "must have 1 to 1024 bytes",
+		"-1s message orders too soon": "must be from 0s",
+	} {
+		_, err := ReadText(strings.NewReader(line))
+		require.ErrorContains(t, err, want, line)
+	}
 }
 
 func TestAWrongLineIsNamed(t *testing.T) {

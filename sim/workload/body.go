@@ -52,7 +52,11 @@ func newBody(token string, bytes int, random *rand.Rand) string {
 			padding.WriteRune(runes[i])
 		}
 	}
-	return token + " " + checksum(token, padding.String()) + " " + padding.String()
+	return bodyWith(token, padding.String())
+}
+
+func bodyWith(token, padding string) string {
+	return token + " " + checksum(token, padding) + " " + padding
 }
 
 // narrowed returns a body without the characters above U+FFFF.
@@ -64,7 +68,7 @@ func narrowed(body string) string {
 		}
 		return r
 	}, parts[2])
-	return parts[0] + " " + checksum(parts[0], padding) + " " + padding
+	return bodyWith(parts[0], padding)
 }
 
 // tokenOf returns the token of a body; false if the body is not one that newBody has made.

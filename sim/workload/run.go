@@ -103,6 +103,8 @@ type Run struct {
 	// deleted any more by administrators.
 	creating map[string]int
 	kept     bool
+	// urls has the URL of each queue that a thread has created.
+	urls map[string]string
 	graph
 	// certificates has those of topics by their paths, and unverified the envelopes that wait for one.
 	certificates map[string]*x509.Certificate
@@ -155,6 +157,7 @@ func Start(options Options) (*Run, error) {
 	r := &Run{options: options, recorder: options.Recorder, network: options.Plan.Whole(),
 		queues: make(map[string]*emptiness), counts: make(map[Count]int), byAction: make(map[string]Requests),
 		creating: make(map[string]int), sources: make(map[string]*source)}
+	r.urls = map[string]string{}
 	r.certificates = map[string]*x509.Certificate{}
 	r.options.ARNs, r.graph = cmp.Or(r.options.ARNs, arn("")), newGraph(r.network, options.Disturbed)
 	plan := &r.options.Plan
@@ -261,18 +264,29 @@ const keyPause = 50 * time.Millisecond
 
 // start starts one thread.
 func (r *Run) start(name string, queue *Queue, loop func(t *thread)) {
+	r.newThread(name, queue).start(startSpread, loop)
+}
+
+// newThread returns a thread on the next client host.
+func (r *Run) newThread(name string, queue *Queue) *thread {
 	env := r.options.Env(r.started % r.options.Hosts)
 	r.started++
-	r.begins(&r.threads)
 	random := env.Random("workload/" + name)
 	t := &thread{run: r, env: env, random: random, name: name, queue: queue,
 		client: newClient(env, random, r.options.Endpoint)}
 	t.mortal = queue.Exempt || r.options.Plan.administered(queue.Name)
 	t.client.tried, t.client.leaves = r.tried, r.options.Leave
-	env.Go(name, func() {
+	return t
+}
+
+// start runs loop after a random time with the mean spread, and once there is an access key.
+func (t *thread) start(spread time.Duration, loop func(t *thread)) {
+	r, env := t.run, t.env
+	r.begins(&r.threads)
+	env.Go(t.name, func() {
 		defer r.ended(&r.threads)
 		defer t.client.close()
-		env.Sleep(t.jitter(startSpread))
+		env.Sleep(t.jitter(spread))
 		if r.options.Key != nil {
 			for t.client.key = r.options.Key(); t.client.key == nil; t.client.key = r.options.Key() {
 				env.Sleep(keyPause)
@@ -298,10 +312,11 @@ func (r *Run) KeepQueues() {
 }
 
 // created notes that a thread has heard that its queue is there.
-func (r *Run) created(queue string) {
+func (r *Run) created(queue, url string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.creating[queue]--
+	r.urls[queue] = url
 }
 
 // knownToAll reports whether all threads that use a queue have heard that it is there.

@@ -140,7 +140,7 @@ func (t *thread) createQueue() bool {
 	}
 	for t.working() {
 		if t.createDeadLetter() && t.create() {
-			t.run.created(t.queue.Name)
+			t.run.created(t.queue.Name, t.url)
 			return true
 		}
 		t.env.Sleep(t.jitter(createPause))

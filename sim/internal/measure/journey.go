@@ -66,3 +66,6 @@ func with(set []string, s string) []string {
 
 // due returns when consumers can expect the message.
 func (j *Journey) due() int64 { return j.Send.Return + int64(j.Send.DelaySeconds)*int64(time.Second) }
+
+// Repeated reports whether one queue has delivered the message more than once.
+func (j *Journey) Repeated() bool { return len(j.Arrivals) > len(j.queues) }

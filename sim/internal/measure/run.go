@@ -97,7 +97,7 @@ func (r *Run) addMessage(j *Journey, end int64, fate func(*linearizability.Opera
 	if first-j.due() > int64(lateAfter) {
 		r.Late = append(r.Late, Span{sent, first})
 	}
-	if len(j.Arrivals) > len(j.queues) {
+	if j.Repeated() {
 		r.Repeated = append(r.Repeated, Span{sent, slices.Max(j.Arrivals)})
 	}
 	return first

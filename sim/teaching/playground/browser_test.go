@@ -1,142 +1,143 @@
 package playground
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/nodetest"
-	"chasqui/sim"
-	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
 	"chasqui/sim/teaching/lessons"
-	"chasqui/sim/wasi"
 )
 
-// runTime bounds the time until a run in the browser is where the test waits for it.
-const runTime = 20 * time.Minute
+// This file tests the page without running a cluster in it. runs_test.go does that.
 
-// A reader switches a host off in the browser. The scenario of that repeats the run, with the same hash, outside of it.
-func TestARunInABrowserIsTheSameOutside(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the product and runs a cluster in a browser")
+// evaluate runs some scripts of the page, and then the body of a function.
+func evaluate[T any](t *testing.T, body string, scripts ...string) T {
+	t.Helper()
+	var source string
+	for _, name := range scripts {
+		source += read(name)
 	}
-	browser := nodetest.Browser(t)
-	simulator, product := build(t)
-	dir := t.TempDir()
-	mistake := Mistakes()[0]
-	programs := []Program{{"playground", simulator}, {"chasqui", product}, {mistake, buildProduct(t, mistake)}}
-	require.NoError(t, Write(dir, "lessons/index.html", programs...))
-	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
-	defer server.Close()
-
-	ctx, late := context.WithTimeout(browser, runTime)
-	defer late()
-	require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/"+IndexFile)))
-	ask := func(expression string) string {
-		t.Helper()
-		answer, err := chromedp.Run(ctx, chromedp.Evaluate[string](expression))
-		require.NoError(t, err, expression)
-		return answer
-	}
-	until := func(expression string) {
-		t.Helper()
-		for {
-			if done, err := chromedp.Run(ctx, chromedp.Evaluate[bool]("Boolean("+expression+")")); err == nil && done {
-				return
-			} // or the browser is on its way to another page
-			require.NoError(t, chromedp.Do(ctx, chromedp.Sleep(100*time.Millisecond)), expression)
-		}
-	}
-	click := func(text string) {
-		t.Helper()
-		button := "[...document.querySelectorAll('button')].find((b) => " +
-			"b.textContent.startsWith('" + text + "') && !b.disabled)"
-		until(button)
-		ask(button + ".click() ?? ''")
-	}
-	const trouble = "document.getElementById('status').textContent.includes('failed')"
-	until("document.getElementById('status').textContent.includes('unmodified') || " + trouble)
-	ask(
-		"document.querySelector('[aria-label^=backend-2]').dispatchEvent(new MouseEvent('click', { bubbles: true })) " +
-			"? '' : ''",
-	)
-	click("Switch off")
-	until("document.querySelector('[aria-label^=backend-2] .note').textContent === 'down'")
-	click("End all faults")
-	until("document.getElementById('hash') || " + trouble)
-	text := ask("document.querySelector('#controls pre')?.textContent ?? document.getElementById('status').textContent")
-	require.Contains(t, text, "power backend-2 for ")
-
-	s, err := scenario.ReadText(strings.NewReader(text))
+	result, err := chromedp.Run(nodetest.Browser(t), chromedp.Evaluate[T]("(() => {"+source+body+"})()"))
 	require.NoError(t, err)
-	engine, err := wasi.NewEngine(t.Context(), "")
-	require.NoError(t, err)
-	defer func() { require.NoError(t, engine.Close(context.Background())) }()
-	program, err := engine.Compile(product)
-	require.NoError(t, err)
-	result, err := sim.Run(s, program, sim.Options{})
-	require.NoError(t, err)
-	require.Equal(t, ask("document.getElementById('hash').textContent"), fmt.Sprintf("%016x", result.Hash))
-
-	numbers := func(column string) string { // of all queues
-		return ask("((table) => [...table.rows].slice(1).map((row) => row.cells[[...table.rows[0].cells]" +
-			".findIndex((cell) => cell.textContent === '" + column + "')].textContent).join(' '))" +
-			"(document.querySelector('#numbers table'))")
-	}
-	// An experiment with a mistake in the program loses messages. Chance decides what is under way, so it may take some
-	// runs.
-	lost := regexp.MustCompile("[1-9]")
-	for run := 1; run == 1 || run <= 5 && !lost.MatchString(numbers("lost")); run++ {
-		require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/"+WholeFile)))
-		click("A mistake")
-		click("Acknowledged messages are lost")
-		until("document.getElementById('hash') || " + trouble)
-	}
-	require.Regexp(t, lost, numbers("lost"))
-	require.Equal(
-		t, "A guarantee was violated",
-		ask("document.querySelector('.verdict h2')?.textContent ?? document.getElementById('status').textContent"),
-	)
-	require.NotRegexp(t, "[1-9]", numbers("waiting"))
-	require.NotContains(t, ask("document.getElementById('experiments').textContent"), "twice", "which is no mistake")
+	return result
 }
 
-// What an experiment has measured makes a sentence for every number.
-func TestExperimentsSpeakInSentences(t *testing.T) {
-	told, err := chromedp.Run(nodetest.Browser(t), chromedp.Evaluate[string](`(() => { const SECOND = 1, duration = () => 'a while';`+
-		read("experiments.js")+`
-		return [0, 1, 2].flatMap((n) => {
-			const queue = { sent: n, refused: n, again: n, slowest: n };
-			return EXPERIMENTS.filter((e) => e.told).map((e) => sentence(e.told({ orders: queue, sensors: queue })));
-		}).join('\n'); })()`))
-	require.NoError(t, err)
-	for text := range strings.Lines(told) {
-		require.Regexp(t, `^[A-Z0-9][^A-Z.]*(\. [A-Z0-9][^A-Z.]*)*\.\n?$`, text)
-		require.NotRegexp(t, `\b1 \w+s\b`, text)
+// Whatever a run measures, the page makes sentences of it, and praises or explains only what the run has shown.
+func TestConclusionsFollowFromMeasurements(t *testing.T) {
+	type conclusion struct {
+		Title, Judgement, Facts, Why string
+		Usual, Shown                 *int
+		Complete, Disturbed          bool
+	}
+	all := evaluate[[]conclusion](t, `
+		const all = [];
+		for (const [number, e] of EXPERIMENTS.entries()) {
+			for (let bits = 0; bits < 256; bits++) {
+				const bit = (n) => bits >> n & 1, complete = !bit(0), disturbed = bit(1) ? 'during' : '';
+				const queue = (n, m) => ({
+					Sent: bit(n), Rejected: bit(m), Repeated: 2 * bit(n), Slowest: bit(m) * SECOND,
+					Backlog: bit(2), Remaining: bit(2) * bit(3),
+				});
+				const measured = {
+					orders: queue(4, 5), sensors: queue(6, 7),
+					lost: bit(2), unavailable: bit(3), held: !bit(2) && !bit(3), rejected: bit(4),
+					steppedDown: bit(2) ? null : (1 + bit(3)) * SECOND, elected: bit(4) ? null : 1.5 * SECOND,
+					exited: bit(5) ? 1 : null,
+				};
+				const trial = { number, answer: e.usual, lasted: SECOND, complete, measured, disturbed };
+				const concluded = conclude(trial, 'None was lost.');
+				all.push({ ...concluded, title: e.title, usual: e.usual, complete, disturbed: !!disturbed });
+			}
+		}
+		return all;`, "run.js", "facts.js", "experiments.js", "trial.js")
+
+	praised, notPraised := map[string]bool{}, map[string]bool{}
+	for _, c := range all {
+		text := c.Judgement + " " + c.Facts
+		require.Regexp(t, `^[A-Z].*\.$`, text)
+		require.NotRegexp(t, `\b1 (new )?\w+s\b|undefined|NaN|null|-\d|\. [a-z]`, text)
+		borneOut := c.Complete && !c.Disturbed && c.Shown != nil && *c.Shown == *c.Usual
+		require.Equal(t, borneOut, c.Judgement == "You were right.", "%+v", c)
+		require.Equal(t, borneOut, c.Why != "", "%+v", c)
+		if borneOut {
+			praised[c.Title] = true
+		} else if c.Complete && !c.Disturbed {
+			notPraised[c.Title] = true
+		}
+	}
+	require.Len(t, praised, experimentCount)
+	require.Len(t, notPraised, experimentCount, "each experiment must depend on its measurements")
+}
+
+// A link that is cut anywhere after the name of its first parameter is rejected, and never gives another run.
+func TestALinkThatWasCutShortIsRecognised(t *testing.T) {
+	accepted := evaluate[[]string](t, `
+		const text = '# Señal 山\nqueue jobs\n10s power backend-1 for 5s\n20s end\n', accepted = [];
+		for (const mistake of ['', EXPERIMENTS.at(-1).mistake]) {
+			const link = linkTo(text, mistake);
+			for (let end = link.indexOf('?length') + 7; end <= link.length; end++) {
+				try {
+					accepted.push(readAddress(link.slice(0, end)).text === text ? 'whole' : link.slice(0, end));
+				} catch (error) {
+					if (!error.message.includes('cut short')) throw error;
+				}
+			}
+		}
+		return accepted;`, "address.js", "run.js", "facts.js", "experiments.js")
+	require.Equal(t, []string{"whole", "whole"}, accepted)
+
+	ctx, dir := nodetest.Browser(t), t.TempDir()
+	require.NoError(t, Write(dir, ""))
+	for address, want := range map[string]string{
+		"?a#like%20playground%0": "cut short", "?length=40#queue%20jobs": "cut short", "?experiment=11": "1 to 10",
+		"?mistake=../other": "no mistake",
+	} {
+		page := "file://" + filepath.ToSlash(dir) + "/" + IndexFile + address
+		require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(page)))
+		shown, err := chromedp.Run(ctx, chromedp.Evaluate[string]("document.getElementById('verdict').innerText"))
+		require.NoError(t, err)
+		require.Contains(t, shown, want, address)
+		require.Contains(t, shown, "Start a new run")
+	}
+}
+
+// The page edits scenarios, and the simulator reads them.
+func TestSettingsChangeOnlyWhatTheyName(t *testing.T) {
+	const own = " #1 \"a\"\u00a0 \\ 🏔"
+	edited := evaluate[[]string](t, fmt.Sprintf(`
+		const jobs = 'queue jobs DelaySeconds=2 ChasquiReplication=leaderless # slow\nqueue other\ndistance 5ms\n9s end\n';
+		run.seen = { Queues: [{ Name: 'orders' }, { Name: 'payments.fifo' }] };
+		return [[OWN_SCENARIO, 'orders'], [jobs, 'jobs'], ['zones 2', 'orders']].map(([text, queue]) => {
+			const changed = withReplication(declaringQueues(withDistance(text, 0.4)), queue, 'asynchronous');
+			return withLine(withDistance(changed, 40), '8s message ' + queue + ' ' + quoted('%s'));
+		});`, strings.ReplaceAll(own, `\`, `\\`)), "address.js", "run.js", "message.js", "settings.js")
+	require.Len(t, edited, 3)
+	for i, text := range edited {
+		s, err := scenario.ReadText(strings.NewReader(text))
+		require.NoError(t, err, text)
+		require.Equal(t, "40ms", s.Network.Far.String(), text)
+		require.Len(t, s.Workload.Queues, 2, text)
+		require.True(t, s.Workload.Queues[0].Asynchronous, text)
+		require.False(t, s.Workload.Queues[1].Asynchronous, text)
+		require.Equal(t, []int{2, 2, 0}[i], s.Workload.Queues[0].DelaySeconds, text)
+		require.Equal(t, own, s.Messages[0].Text)
 	}
 }
 
 // A send that was slow because of a fault is shown until the next fault.
 func TestTheSlowestSendStaysVisible(t *testing.T) {
 	shown, err := chromedp.Run(nodetest.Browser(t), chromedp.Evaluate[string](`(() => { `+read("run.js")+read("facts.js")+`
-		const shown = [], slowest = COLUMNS.find(([name]) => name === 'slowest')[2];
+		const shown = [];
 		for (const [Kind, seconds] of [['fault', 2], ['lift', 1], ['fault', 0.5]]) {
 			const queue = { Name: 'orders', Slowest: seconds * SECOND };
-			run.ask = () => ({ seen: { Story: [{ Kind }], Queues: [queue], Message: {} } });
-			look();
-			shown.push(slowest(queue));
+			see({ Story: [{ Kind }], Queues: [queue], Message: {}, Open: true });
+			shown.push(SLOWEST.value(queue));
 		}
 		return shown.join(', '); })()`))
 	require.NoError(t, err)
@@ -163,26 +164,4 @@ func TestReadersSeeFirstWhatTheyNeedFirst(t *testing.T) {
 	lesson, err := lessons.Number(1)
 	require.NoError(t, err)
 	require.NotContains(t, see(lessons.Folder(1)+"/"+lessons.IndexFile, "document.body.innerText"), lesson.Mistake)
-}
-
-// build builds both programs.
-func build(t *testing.T) (simulator, product []byte) {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "playground.wasm")
-	command := exec.Command("go", "build", "-trimpath", "-ldflags=-s", "-o", file, "../../../cmd/playground")
-	command.Env = append(os.Environ(), bugs.ForSimulator...)
-	text, err := command.CombinedOutput()
-	require.NoError(t, err, "%s", text)
-	simulator, err = os.ReadFile(file)
-	require.NoError(t, err)
-	return simulator, buildProduct(t)
-}
-
-func buildProduct(t *testing.T, mistakes ...string) []byte {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "chasqui.wasm")
-	require.NoError(t, bugs.Build("../../..", t.TempDir(), file, mistakes...))
-	product, err := os.ReadFile(file)
-	require.NoError(t, err)
-	return product
 }

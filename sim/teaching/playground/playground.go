@@ -2,8 +2,9 @@
 // their browser.
 //
 // The directory page has the parts of the page, in the order in which Write puts them together. hypervisor.js runs the
-// programs, programs.js loads them, and run.js has the run that the page shows. picture.js, controls.js, facts.js and
-// experiments.js are the parts that a reader sees, and main.js draws them.
+// programs, programs.js loads them, address.js reads and writes links, and run.js has the run that the page shows.
+// experiments.js lists the guided experiments, and trial.js conducts one. The other scripts are the parts that a reader
+// sees, and main.js draws them.
 package playground
 
 import (
@@ -27,7 +28,8 @@ var files embed.FS
 
 // scripts are in order: each uses only what stands before it when it is loaded.
 var scripts = []string{
-	"hypervisor.js", "programs.js", "run.js", "picture.js", "controls.js", "facts.js", "experiments.js", "main.js",
+	"hypervisor.js", "programs.js", "address.js", "run.js", "picture.js", "controls.js", "facts.js", "message.js",
+	"settings.js", "verdict.js", "experiments.js", "trial.js", "main.js",
 }
 
 // The pages that Write makes. IndexFile needs a server, because browsers load no other files from a disk. WholeFile has

@@ -9,7 +9,7 @@ function choose(what) {
 // Each control has a text for what it does, and one for its end if it lasts. kind is that of the fault, and by its number. Clients cannot be switched off: they must be
 // able to say what was answered.
 const CONTROLS = [
-  { kind: 'kill', does: 'Kill the process', hint: 'It restarts after a second, and recovers from its disk.' },
+  { kind: 'kill', does: 'Kill the process', hint: 'It restarts, and recovers from its disk.' },
   { kind: 'power', does: 'Switch off', ends: 'Switch on', hint: 'Everything that was not synced to disk may be lost.' },
   { kind: 'cut', does: 'Unplug', ends: 'Plug in', hint: 'A network partition: no packets pass to or from this host.', clients: true },
   { kind: 'cut-one-way', does: 'Mute it', ends: 'Let it speak again', hint: 'It still receives packets, but the packets that it sends are lost.', clients: true },
@@ -27,7 +27,8 @@ const serversIn = (zone) => run.seen.Hosts.filter((host) => host.Zone === zone &
 function controlsFor(what) {
   if (typeof what === 'number') return ZONE_CONTROLS;
   const { Role } = run.seen.Hosts.find((host) => host.Name === what);
-  return CONTROLS.filter((control) => (Role !== 'client' || control.clients) && (!control.stores || Role === 'backend' || Role === 'metadata'));
+  const stores = ['backend', 'metadata', 'serve'].includes(Role);
+  return CONTROLS.filter((control) => (Role !== 'client' || control.clients) && (!control.stores || stores));
 }
 
 // under returns the numbers of the faults of a kind that are under way on what is chosen.
@@ -38,6 +39,7 @@ function under({ kind }) {
 
 function act(control) {
   const numbers = under(control);
+  if (!numbers.size) noteOwnFault();
   if (numbers.size) numbers.forEach(lift);
   else if (control.kind === 'zone-outage') fault(`zone-outage by ${chosen}`);
   else fault([control.kind, ...(typeof chosen === 'number' ? serversIn(chosen) : [chosen]), ...(control.by ? ['by', control.by] : [])].join(' '));
@@ -48,7 +50,9 @@ function controls() {
   if (chosen === null) return html`<p class="soft">Choose a host or a data center in the diagram. Then break it.</p>`;
   return html`<h2>${typeof chosen === 'number' ? `data center ${chosen + 1}` : chosen}</h2>
     <div class="buttons">${controlsFor(chosen).map((control) => {
-      const on = under(control).size > 0;
-      return html`<button type="button" class=${on ? 'on' : null} title=${control.hint} disabled=${run.phase !== 'running' || run.repeats} @click=${() => act(control)}>${on ? control.ends : control.does}</button>`;
+      const numbers = under(control), on = numbers.size > 0, scripted = numbers.has(-1);
+      return html`<button type="button" class=${on ? 'on' : null} disabled=${run.phase !== 'running' || scripted}
+        title=${scripted ? 'The scenario says when this fault ends.' : control.hint}
+        @click=${() => act(control)}>${on ? control.ends : control.does}</button>`;
     })}</div>`;
 }

@@ -82,6 +82,7 @@ const wait = (ms) => new Promise((done) => {
 
 // simulate runs the simulator with a scenario. product is the program of the hosts. pace is called every millisecond of the run with its time in nanoseconds, and may
 // return a promise. print gets the lines that the simulator writes. started is called with a function that asks the simulator something while it runs.
+/** @param {{ simulator: WebAssembly.Module, product: WebAssembly.Module } & Record<string, any>} options */
 async function simulate({ simulator, product, scenario, pace, print, started }) {
   let world, calls, shared, asleep = false;
   const guests = new Map();
@@ -101,6 +102,7 @@ async function simulate({ simulator, product, scenario, pace, print, started }) 
 
   // start prepares a program. Its first resume begins it.
   const start = (id, args, environment) => {
+    /** @type {{ memory?: Memory, go?: () => void, reject?: Function, yielded?: Function, dead?: boolean }} */
     const guest = {};
     const memory = () => { guest.memory.view; return guest.memory; };
     const [argsGet, argsSizes] = strings(memory, args), [environGet, environSizes] = strings(memory, environment);
@@ -293,7 +295,7 @@ async function simulate({ simulator, product, scenario, pace, print, started }) 
   });
   [calls, world] = [exports, new Memory(exports.memory)];
   started((text) => {
-    if (!shared || asleep) return {}; // no host has started yet, or Go's scheduler waits, which no call may interrupt
+    if (!shared || asleep) return null; // no host has started yet, or Go's scheduler waits, and must not be interrupted
     const question = encoder.encode(text);
     put(question);
     return JSON.parse(decoder.decode(room(calls.command(question.length)).slice()));

@@ -16,25 +16,34 @@ function warm(traffic) {
 // separated reports whether no packets pass from one host to another, or back.
 const separated = (one, other) => one.Cut?.includes(other.Name) || other.Cut?.includes(one.Name);
 
+// leadsOrders says that the only slot has one queue with a leader, as in the playground's own cluster.
+const leadsOrders = () => run.text.startsWith(LIKE) &&
+  run.seen.Queues?.filter((queue) => queue.Replication === 'leader').map((queue) => queue.Name).join() === 'orders';
+
 function noteOf(host) {
   if (!host.Running) return host.Role === 'client' ? 'switched off' : 'down';
-  if (host.Leads?.length) return host.Role === 'backend' ? run.plain ? 'leads orders' : `leads ${host.Leads.join(', ')}` : 'leads';
+  if (host.Leads?.length && host.Role !== 'backend') return 'leads';
+  if (host.Leads?.length) return `leads ${leadsOrders() ? 'orders' : host.Leads.join(', ')}`;
   return host.HasVIP ? 'has the IP' : undefined;
 }
 
 // named replaces names that only the programs need. One slot has all messages here.
-const named = (text) => (!run.plain ? text : text.replace(/\bslot-0\b/g, 'the queue orders').replace(/leads catalog/, 'leads the list of queues'));
+function named(text) {
+  const plain = text.replace(/leads catalog/, 'leads the list of queues');
+  return leadsOrders() ? plain.replace(/\bslot-0\b/g, 'the queue orders') : plain;
+}
 
 const PLACES = ['', 'memory', 'disk']; // as outcome.Place numbers them
 
 function picture(width) {
   const { Hosts, Traffic, Message } = run.seen;
+  const deleted = Message.Events?.some(({ Kind }) => Kind === 'deleted');
   warm(Traffic);
   const byName = new Map(Hosts.map((host) => [host.Name, host]));
   const hosts = Hosts.map((host) => ({
     id: host.Name, role: host.Role, zone: host.Zone, note: noteOf(host), leads: host.Leads?.length > 0, flag: host.HasVIP, apart: host.Cut?.length > Hosts.length / 2,
     state: !host.Running ? 'silent' : host.Faults?.length ? 'troubled' : 'well', lit: chosen === host.Name || chosen === host.Zone,
-    copy: host.Role === 'backend' ? (Message.Deleted ? '' : PLACES[Message.Copies?.[host.Name] ?? 0]) : undefined,
+    copy: host.Role === 'backend' ? (deleted ? '' : PLACES[Message.Copies?.[host.Name] ?? 0]) : undefined,
   }));
   const links = [...heats].map(([pair, heat]) => {
     const [from, to] = pair.split(' ');

@@ -1,16 +1,20 @@
-// The run that the page shows: how fast it goes, what there is to see of it, and which faults the reader has made.
+// The run that the page shows: how fast it goes, what there is to see of it, and what the reader adds to it.
 
-const LOOK = 100, BREATH = 15, MOMENTS_MAX = 500, SECOND = 1e9; // milliseconds of real time; the run counts nanoseconds
-const LIKE = 'like playground\n';
+const LOOK = 100, BREATH = 15; // milliseconds of real time
+const SECOND = 1e9; // the run counts nanoseconds
+const STARTED = 6 * SECOND; // a cluster without faults has elected its leaders by then
+const MOMENTS_MAX = 500;
 const FAST = 1000;
 
 const run = {
   phase: 'loading', // then 'starting', 'running', 'ending' and 'judged', or 'failed'
-  repeats: false, // it repeats a scenario, and cannot be disturbed
+  text: '', // the scenario with which it began
   mistake: '', // what is wrong with the program, as package sim/bugs names it
-  plain: true, // it is of the playground's own cluster
   at: 0, until: 0, speed: FAST, mark: { real: 0, at: 0 }, breath: 0,
-  ask: null, seen: null, story: [], message: null, verdict: null, failure: '',
+  alarm: null, // ring is called when the run reaches the time at
+  ask: null, seen: null, story: [], verdict: null, failure: '',
+  message: null, // the message that is followed
+  pinned: '', // the body of a message that stays in view until the reader leaves it
   slowest: {}, // by queue, how long the slowest send has taken since the latest fault
 };
 
@@ -19,7 +23,7 @@ function setSpeed(speed) {
   run.mark = { real: performance.now(), at: run.at };
 }
 
-// pace holds the simulator back until real time has caught up, and lets the page draw.
+// slowDown holds the simulator back until real time has caught up, and lets the page draw.
 async function slowDown() {
   for (;;) {
     const ahead = run.speed ? (run.at - run.mark.at) / 1e6 / run.speed - (performance.now() - run.mark.real) : 50;
@@ -31,32 +35,35 @@ async function slowDown() {
 
 function pace(at) {
   run.at = at;
+  if (run.alarm && at >= run.alarm.at) {
+    const { ring } = run.alarm;
+    run.alarm = null;
+    return wait(0).then(ring); // the simulator accepts commands only while it is suspended
+  }
   const now = performance.now();
   const ahead = run.speed ? (at - run.mark.at) / 1e6 / run.speed - (now - run.mark.real) : 1;
   if (ahead < -200) run.mark = { real: now, at }; // the processor is too slow: do not catch up
   return ahead > 0 || now - run.breath > BREATH ? slowDown() : undefined;
 }
 
-// fault makes a fault, written as in a scenario, and returns its number.
-function fault(text) {
-  const { number, error } = run.ask(`fault ${text}`);
-  letHappen();
-  if (error) throw new Error(error);
-  return number;
+// command changes the run, and returns the simulator's response. A paused run continues for a moment, so that the
+// reader sees the effect.
+function command(text) {
+  const response = run.ask(text);
+  if (!response) throw new Error('The simulator is busy. Try it again.');
+  if (response.error) throw new Error(response.error);
+  run.until = run.at + 5e6;
+  return response;
 }
 
-function lift(number) {
-  run.ask(`lift ${number}`);
-  letHappen();
-}
-
-// letHappen lets a run that is paused go on for a moment, so that the reader sees what was done.
-function letHappen() { run.until = run.at + 5e6; }
+// fault injects a fault, written as in a scenario, and returns its number.
+const fault = (text) => command(`fault ${text}`).number;
+const lift = (number) => command(`lift ${number}`);
+const send = (queue, text) => command(`send ${queue} ${text}`);
 
 function endFaults() {
-  run.ask('end');
-  run.phase = 'ending';
-  setSpeed(FAST);
+  command('end');
+  look();
 }
 
 // remember puts a moment before the earlier ones. That a promise is broken, or that a host starts and ends itself again
@@ -70,42 +77,67 @@ function remember(moment) {
 }
 
 function look() {
-  const { seen } = run.ask(`look ${run.message?.Body ?? ''}`);
-  if (!seen) return;
+  const response = run.ask(`look ${run.pinned || (run.message?.Body ?? '')}`);
+  if (response) see(response.seen);
+}
+
+// see takes in what the simulator shows.
+function see(seen) {
+  if (seen.Written !== (run.seen?.Written ?? '')) run.pinned = seen.Written;
   run.seen = seen;
   seen.Story?.forEach(remember);
+  run.story.length = Math.min(run.story.length, MOMENTS_MAX);
   if (seen.Story?.some(({ Kind }) => Kind === 'fault')) run.slowest = {};
   for (const { Name, Slowest } of seen.Queues ?? []) run.slowest[Name] = Math.max(run.slowest[Name] ?? 0, Slowest);
-  run.story.length = Math.min(run.story.length, MOMENTS_MAX);
-  // One message is followed until some time after it was deleted.
-  run.message = seen.Message.Deleted && seen.At - seen.Message.Deleted > 2 * SECOND ? null : seen.Message.Body ? seen.Message : null;
-  if (run.phase === 'starting' && seen.Queues?.every((queue) => queue.Received > 0)) {
+
+  // A message is followed until some time after its way has ended.
+  const last = seen.Message.Events?.at(-1);
+  const ended = ['deleted', 'rejected', 'unanswered'].includes(last?.Kind) && seen.At - last.At > 2 * SECOND;
+  run.message = seen.Message.Body && (!ended || run.pinned) ? seen.Message : null;
+
+  const serves = seen.Queues?.some((queue) => queue.Received > 0) &&
+    seen.Queues.every((queue) => queue.Received > 0 || queue.Sent === 0);
+  if (run.phase === 'starting' && (serves || seen.At > STARTED)) {
     run.phase = 'running';
     run.slowest = {};
     setSpeed(1);
   }
+  if (!seen.Open && (run.phase === 'starting' || run.phase === 'running')) {
+    run.phase = 'ending';
+    setSpeed(FAST);
+  }
 }
 
-// start runs a scenario until its verdict. changed is called when there is something new to see.
-async function start(scenario, changed) {
+function fail(error) {
+  run.phase = 'failed';
+  run.failure = error.message;
+}
+
+// start runs run.text until its verdict. changed is called when there is something new to see.
+async function start(changed) {
   const lines = [];
-  const show = () => {
-    if (run.ask && run.phase !== 'judged') look();
+  const timer = setInterval(() => {
+    if (run.ask) look();
     changed();
-  };
-  const timer = setInterval(show, LOOK);
+  }, LOOK);
   try {
     const [simulator, product] = await Promise.all([program('playground'), program('chasqui', run.mistake)]);
     run.phase = 'starting';
-    const code = await simulate({ simulator, product, scenario, pace, print: (line) => lines.push(line), started: (ask) => { run.ask = ask; } });
-    if (code) throw new Error(lines.find((line) => /^(panic|fatal error):/.test(line)) ?? lines.at(-1) ?? `the simulator has exited with code ${code}`);
+    const code = await simulate({
+      simulator, product, scenario: run.text, pace,
+      print: (line) => lines.push(line),
+      started: (ask) => { run.ask = ask; },
+    });
+    if (code) {
+      const reason = lines.find((line) => /^(panic|fatal error):/.test(line)) ?? lines.at(-1);
+      throw new Error(reason ?? `the simulator has exited with code ${code}`);
+    }
     run.verdict = JSON.parse(lines.at(-1));
-    run.seen.Queues = run.verdict.Queues;
+    see(run.verdict.Seen);
     run.phase = 'judged';
   } catch (error) {
-    run.phase = 'failed';
-    run.failure = error.message;
-    throw error;
+    fail(error);
+    console.error(error);
   } finally {
     clearInterval(timer);
     changed();
