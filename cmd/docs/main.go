@@ -3,7 +3,8 @@
 //	docs DIRECTORY
 //
 // It begins with README.md and docs/README.md and follows all links, so a linked file becomes a page too. Only the site
-// has the interactive versions of the lessons, in the directory lessons.
+// has the interactive versions of the lessons, in the directory lessons, and links that open scenarios in the
+// playground.
 package main
 
 import (
@@ -50,7 +51,12 @@ func run(out string) error {
 	if err := os.RemoveAll(out); err != nil {
 		return err
 	}
-	s := site{source: os.DirFS("."), out: out, pages: map[string]bool{}, menu: slices.Clone(menu)}
+	source := os.DirFS(".")
+	scenarios, err := linkableScenarios(source)
+	if err != nil {
+		return err
+	}
+	s := site{source: source, out: out, pages: map[string]bool{}, menu: slices.Clone(menu), scenarios: scenarios}
 	for _, m := range made {
 		err := os.CopyFS(filepath.Join(out, filepath.Dir(m.first.File)), os.DirFS(m.folder))
 		if err == nil {

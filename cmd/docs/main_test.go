@@ -55,6 +55,9 @@ func TestAllPagesAreThere(t *testing.T) {
 				continue
 			}
 			file, anchor, _ := strings.Cut(address[1], "#")
+			if page, _, hasScenario := strings.Cut(file, "?length="); hasScenario {
+				file, anchor = page, ""
+			}
 			target := name
 			if file != "" {
 				target = path.Join(path.Dir(name), file)
@@ -72,19 +75,6 @@ func TestAllPagesAreThere(t *testing.T) {
 		for _, document := range documents {
 			require.Contains(t, pages, pageOf(filepath.ToSlash(document)), "no link leads to %s", document)
 		}
-	}
-}
-
-func TestAnExperimentLeadsIntoThePlayground(t *testing.T) {
-	source := fstest.MapFS{"docs/a.md": {Data: []byte("[Experiment 6](b.md)")}, "docs/b.md": {}}
-	for link, menu := range map[string][]entry{
-		"../docs/b.html": nil, "../playground/playground.html?experiment=6": {playground},
-	} {
-		s := site{source: source, out: t.TempDir(), pages: map[string]bool{}, menu: menu}
-		require.NoError(t, s.write("docs/a.md"))
-		page, err := os.ReadFile(filepath.Join(s.out, "docs", "a.html"))
-		require.NoError(t, err)
-		require.Contains(t, string(page), `<a href="`+link+`">Experiment 6`)
 	}
 }
 

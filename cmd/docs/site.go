@@ -57,6 +57,8 @@ type site struct {
 	menu   []entry
 	pages  map[string]bool // files that have a page, or will have one
 	found  []section
+	// scenarios are the texts that links can open in the playground, by their names.
+	scenarios map[string]string
 }
 
 // section is a part of a document as the search knows it.
@@ -161,9 +163,8 @@ func (s *site) document(name string, content []byte) error {
 		var destination *[]byte
 		switch n := n.(type) {
 		case *ast.Link:
-			if page := s.shownBy(n, content); page != "" {
-				n.Destination = []byte(relative(pageOf(name), page))
-				return ast.WalkContinue, nil
+			if changed, err := s.leadIntoPlayground(name, n); changed || err != nil {
+				return ast.WalkContinue, err
 			}
 			destination = &n.Destination
 		case *ast.Image:

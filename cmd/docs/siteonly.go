@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -9,28 +11,44 @@ import (
 
 	"github.com/yuin/goldmark/ast"
 
+	"chasqui/sim/teaching/choices"
 	"chasqui/sim/teaching/lessons"
+	"chasqui/sim/teaching/playlink"
+	"chasqui/sim/teaching/review"
 )
 
 // This file has what a document can do on the site, and not on a code forge.
 
-var (
-	numbered = regexp.MustCompile(`^(?i:experiment) (\d+)$`)
-	drawings = regexp.MustCompile(`<img src="(?:\.\./)*([^"]*\.svg)"[^>]*>`)
-)
+var drawings = regexp.MustCompile(`<img src="(?:\.\./)*([^"]*\.svg)"[^>]*>`)
 
-// shownBy returns the page for a link with the text "experiment 3", or "" if the site has none. On a forge
-// such a link leads to a document that says how to build the page.
-func (s *site) shownBy(link *ast.Link, content []byte) string {
-	text, plain := link.FirstChild().(*ast.Text)
-	if !plain {
-		return ""
+// linkableScenarios returns the texts that a document can open in the playground, by their names.
+func linkableScenarios(source fs.FS) (map[string]string, error) {
+	scenarios, err := review.Scenarios(source)
+	if err != nil {
+		return nil, err
 	}
-	words := numbered.FindStringSubmatch(string(text.Value(content)))
-	if words == nil || !slices.Contains(s.menu, playground) {
-		return ""
+	maps.Copy(scenarios, choices.Scenarios())
+	return scenarios, nil
+}
+
+// leadIntoPlayground changes a link whose title names a scenario, so that it opens that scenario. It returns false for
+// any other link, and if the site has no playground. Then the link keeps its destination, as on a code forge.
+func (s *site) leadIntoPlayground(document string, link *ast.Link) (bool, error) {
+	name, ok := playlink.Name(string(link.Title))
+	if !ok {
+		return false, nil
 	}
-	return playground.File + "?experiment=" + words[1]
+	scenario, known := s.scenarios[name]
+	if !known {
+		return false, fmt.Errorf("%s links to the unknown scenario %q; the scenarios are: %s", document, name,
+			strings.Join(slices.Sorted(maps.Keys(s.scenarios)), ", "))
+	}
+	link.Title = nil
+	if !slices.Contains(s.menu, playground) {
+		return false, nil
+	}
+	link.Destination = []byte(playlink.Address(relative(pageOf(document), playground.File), scenario))
+	return true, nil
 }
 
 // withInteractiveLink adds a link to the interactive version above the timeline of a lesson. It returns the body of any

@@ -56,6 +56,9 @@ func (w work) only(s *scenario.Scenario, queues ...workload.Queue) {
 
 func organised(o scenario.Organisation) func(*scenario.Scenario) { return o.Apply }
 
+// patched is what a choice needs if a side has patches.
+const patched = "a modified build of chasqui"
+
 var orders = workload.Queue{Name: "orders"}
 
 // all are the choices. In holds, f[side][figure] is a cell of the table.
@@ -63,22 +66,26 @@ var all = []Choice{
 	{
 		Name:    "balancers",
 		Setting: "24 producers each send one message per second. The balancer that holds the first virtual IP loses power.",
+		title:   "Load balancers",
+		compare: "Compare the longest gap in sends during the fault, which comes after 70 seconds.",
 		// Clients choose anew when all addresses are held, and after a minute each is at its primary.
-		faults: "5s reset client-1 client-2\n70s power holder for 8s",
-		load:   func(s *scenario.Scenario) { even(24, 1).only(s, orders) },
-		sides: []side{{title: "one pair"}, {title: "four virtual IPs", change: func(s *scenario.Scenario) {
-			s.Topology.VIPs, s.Topology.Balancers, s.Topology.Consoles = 4, 4, 1
-		}}},
+		text: `queue orders VisibilityTimeout=2
+send orders rate=24 producers=24
+receive orders consumers=1 work=20ms
+5s reset client-1 client-2
+70s power holder for 8s`,
+		sides: []side{{title: "one pair", lines: "balancers 2"}, {title: "four virtual IPs", lines: "balancers 4"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, faulty),
 			takes("longest send", sends, faulty, 1)},
 		Finding: "With several virtual IPs, fewer clients notice a dead balancer. Their wait is not shorter.",
 		holds:   func(f [][]float64) bool { return f[1][1] < f[0][1]*0.6 && f[1][2] > f[0][2]/2 },
 	},
 	{
-		Name: "cache",
+		Name:  "cache",
+		needs: patched,
 		Setting: "Four producers each send 5 messages per second. A packet to the metadata hosts takes 5 ms, and they all " +
 			"lose power for 8 seconds.",
-		faults: "0s lag frontend-1 frontend-2 from metadata-1 metadata-2 metadata-3 for 10s by 5\n" +
+		text: "0s lag frontend-1 frontend-2 from metadata-1 metadata-2 metadata-3 for 10s by 5\n" +
 			"10s power metadata-1 metadata-2 metadata-3 for 8s",
 		load:  func(s *scenario.Scenario) { even(4, 5).only(s, orders) },
 		sides: []side{{title: "with the cache"}, {title: "without", planted: []string{bugs.WithoutCache}}},
@@ -88,10 +95,11 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && unchanged(f[0][1], f[0][2]) && f[1][2] == 0 },
 	},
 	{
-		Name: "rate-limit",
+		Name:  "rate-limit",
+		needs: patched,
 		Setting: "64 producers flood one queue, and four producers each send 2 messages per second to another queue " +
 			"in the same slot. An fsync takes 100 ms, and the only frontend holds 32 requests, so a small flood fills it.",
-		faults: "0s slow-sync backend-1 backend-2 backend-3 for ever by 100",
+		text: "0s slow-sync backend-1 backend-2 backend-3 for ever by 100",
 		load: func(s *scenario.Scenario) {
 			even(4, 2).only(s, orders)
 			flood := steady(64, 1000)
@@ -108,10 +116,11 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/4 && f[0][1] == 0 && f[1][1] > 25 },
 	},
 	{
-		Name: "bulkheads",
+		Name:  "bulkheads",
+		needs: patched,
 		Setting: "Two queues in different slots each have 40 producers, which send once per second. The only " +
 			"frontend cannot reach the leader of one slot for 8 seconds. The frontend is limited to 32 requests.",
-		faults: "10s cut leader:slot-0 from frontend-1 for 8s",
+		text: "10s cut leader:slot-0 from frontend-1 for 8s",
 		load: func(s *scenario.Scenario) {
 			even(40, 1).only(s, orders, workload.Queue{Name: "invoices"})
 			s.Topology.Frontends = 1
@@ -124,11 +133,12 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return unchanged(f[0][0], f[0][1]) && f[1][1] < f[0][1]/3 },
 	},
 	{
-		Name: "deduplication",
+		Name:  "deduplication",
+		needs: patched,
 		Setting: "24 producers retry a send when they get no response. Their connections to the only frontend break " +
 			"five times. Later there are two frontends, which are killed in turn. " +
 			"An fsync takes 100 ms, so many sends are in flight.",
-		faults: "0s slow-sync backend-1 backend-2 backend-3 for 30s by 100\n1s power frontend-2 for 11s\n" +
+		text: "0s slow-sync backend-1 backend-2 backend-3 for 30s by 100\n1s power frontend-2 for 11s\n" +
 			"7s reset client-1 client-2 for 4s by 4\n16s kill frontend-1\n22s kill frontend-2\n28s kill frontend-1",
 		load: func(s *scenario.Scenario) {
 			w := even(24, 8)
@@ -145,10 +155,11 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return f[0][1] > 9 && f[1][1] == 0 && f[1][2] > 9 && f[2][1]+f[2][2] == 0 },
 	},
 	{
-		Name: "metadata",
+		Name:  "metadata",
+		needs: "metadata shards",
 		Setting: "Twelve clients each read and change their own queue's settings, while other clients send. For 8 " +
 			"seconds the frontends cannot reach the leading metadata host, although the other hosts can.",
-		faults: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
+		text: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
 		load: func(s *scenario.Scenario) {
 			s.Workload.Producers = nil
 			even(4, 5).on(&s.Workload, workload.Queue{Name: "invoices"})
@@ -171,12 +182,19 @@ var all = []Choice{
 		Name: "backend",
 		Setting: "Each queue has twelve producers, which each send 5 messages per second. The three backend hosts lose " +
 			"power for 2 seconds, one after the other.",
-		faults: "10s power backend-1 for 2s\n16s power backend-2 for 2s\n22s power backend-3 for 2s",
-		load: func(s *scenario.Scenario) {
-			even(12, 5).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
-			s.Topology.Slots = 1
-		},
-		sides: []side{{title: "a leader", queue: "orders"}, {title: "independent hosts", queue: "sensors"}},
+		title:   "A leader, or independent hosts",
+		compare: "Compare the longest gap in sends of the queues leader and leaderless.",
+		text: `slots 1
+queue leader VisibilityTimeout=2
+send leader rate=60 producers=12
+receive leader consumers=1 work=20ms
+queue leaderless VisibilityTimeout=2 ChasquiReplication=leaderless
+send leaderless rate=60 producers=12
+receive leaderless consumers=1 work=20ms
+10s power backend-1 for 2s
+16s power backend-2 for 2s
+22s power backend-3 for 2s`,
+		sides: []side{{title: "a leader", queue: "leader"}, {title: "independent hosts", queue: "leaderless"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), takes("longest send", sends, running, 1),
 			messages("lost", running, lost)},
 		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner. " +
@@ -187,19 +205,29 @@ var all = []Choice{
 		Name: "replication",
 		Setting: "A packet between backend hosts takes 5 ms. Each host in turn is partitioned from the other two, " +
 			"and loses its disk three seconds later. Consumers get each message only after 4 seconds, so it is still stored.",
-		faults: "0s lag backend-1 backend-2 backend-3 from backend-1 backend-2 backend-3 for 38s by 5\n" +
-			"10s cut backend-1 from backend-2 backend-3 for 4s\n13s wipe backend-1 for 1s\n" +
-			"22s cut backend-2 from backend-1 backend-3 for 4s\n25s wipe backend-2 for 1s\n" +
-			"34s cut backend-3 from backend-1 backend-2 for 4s\n37s wipe backend-3 for 1s",
-		load: func(s *scenario.Scenario) {
-			even(6, 2).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
-				workload.Queue{Name: "sensors", DelaySeconds: 4, Leaderless: true},
-				workload.Queue{Name: "clicks", DelaySeconds: 4, Leaderless: true, Asynchronous: true, Exempt: true})
-			s.Topology.Slots = 1
-		},
-		sides: []side{{title: "synchronous, with a leader", queue: "orders"},
-			{title: "synchronous, independent hosts", queue: "sensors"},
-			{title: "asynchronous, independent hosts", queue: "clicks"}},
+		title:   "Synchronous or asynchronous replication",
+		compare: "Compare the median send and the lost messages of the queues leader, leaderless and asynchronous.",
+		text: `slots 1
+distance 5ms backend-1 from backend-2 backend-3
+distance 5ms backend-2 from backend-3
+queue leader VisibilityTimeout=2 DelaySeconds=4
+send leader rate=12 producers=6
+receive leader consumers=1 work=20ms
+queue leaderless VisibilityTimeout=2 DelaySeconds=4 ChasquiReplication=leaderless
+send leaderless rate=12 producers=6
+receive leaderless consumers=1 work=20ms
+queue asynchronous VisibilityTimeout=2 DelaySeconds=4 ChasquiReplication=asynchronous
+send asynchronous rate=12 producers=6
+receive asynchronous consumers=1 work=20ms
+10s cut backend-1 from backend-2 backend-3 for 4s
+13s wipe backend-1 for 1s
+22s cut backend-2 from backend-1 backend-3 for 4s
+25s wipe backend-2 for 1s
+34s cut backend-3 from backend-1 backend-2 for 4s
+37s wipe backend-3 for 1s`,
+		sides: []side{{title: "synchronous, with a leader", queue: "leader"},
+			{title: "synchronous, independent hosts", queue: "leaderless"},
+			{title: "asynchronous, independent hosts", queue: "asynchronous"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), messages("acknowledged", running, acknowledged),
 			messages("of these lost", running, lost)},
 		Finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
@@ -209,10 +237,11 @@ var all = []Choice{
 	},
 	distance,
 	{
-		Name: "clusters",
+		Name:  "clusters",
+		needs: "a second cluster",
 		Setting: "Eight queues each get 5 messages per second. All backend hosts and metadata hosts of the first cluster " +
 			"lose power for 10 seconds.",
-		faults: "25s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
+		text: "25s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
 		load: func(s *scenario.Scenario) {
 			s.Workload = workload.Plan{}
 			for i := range 8 { // after the second cluster has started
@@ -229,13 +258,14 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return f[0][1] == 0 && unchanged(f[1][0]/2, f[1][1]) && f[0][2]+f[1][2] == 0 },
 	},
 	{
-		Name: "deletion",
+		Name:  "deletion",
+		needs: "a consumer that moves its offset in a log",
 		Setting: "A consumer receives and deletes 100 messages, while their leader loses power. Then the consumer finds a " +
 			"bug in its own code, and wants them again.",
-		faults: "10s power leader:slot-0 for 3s",
-		load:   func(s *scenario.Scenario) { steady(1, 1).only(s, orders); s.Topology.Slots = 1 },
-		guest:  replay,
-		sides:  []side{{title: "visibility timeouts", queue: "queue"}, {title: "offsets in a log", queue: "group"}},
+		text:  "10s power leader:slot-0 for 3s",
+		load:  func(s *scenario.Scenario) { steady(1, 1).only(s, orders); s.Topology.Slots = 1 },
+		guest: replay,
+		sides: []side{{title: "visibility timeouts", queue: "queue"}, {title: "offsets in a log", queue: "group"}},
 		figures: []figure{reaches("median end-to-end latency", calm, 0.5), messages("lost", running, lost),
 			messages("received again", running, deliveredAgain)},
 		Finding: "Only the log can be read again.",
@@ -245,17 +275,24 @@ var all = []Choice{
 		Name: "delivery",
 		Setting: "Each queue has six producers, which retry when they get no response. Frontends are killed four " +
 			"times, and consumers abandon about one message in 50. The backend hosts are 100 ms away.",
-		faults: "0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100\n" +
-			"8s kill frontend-1\n11s kill frontend-2\n14s kill frontend-1\n17s kill frontend-2",
-		load: func(s *scenario.Scenario) {
-			w := even(6, 4)
-			w.consumers, w.consumer.BatchDelete, w.consumer.Forget = 2, true, 0.02
-			w.only(s, workload.Queue{Name: "at-most", Delivery: linearizability.DeliveredAtMostOnce},
-				workload.Queue{Name: "at-least"},
-				workload.Queue{Name: "exactly", Delivery: linearizability.DeliveredExactlyOnce})
-		},
-		sides: []side{{title: "at most once", queue: "at-most"}, {title: "at least once", queue: "at-least"},
-			{title: "exactly once", queue: "exactly"}},
+		title:   "Delivery guarantees",
+		compare: "Compare the repeated messages of the three queues.",
+		text: `queue at-most-once VisibilityTimeout=2 ChasquiDelivery=atMostOnce
+send at-most-once rate=24 producers=6
+receive at-most-once consumers=2 work=20ms fail=2%
+queue at-least-once VisibilityTimeout=2
+send at-least-once rate=24 producers=6
+receive at-least-once consumers=2 work=20ms fail=2%
+queue exactly-once VisibilityTimeout=2 ChasquiDelivery=exactlyOnce
+send exactly-once rate=24 producers=6
+receive exactly-once consumers=2 work=20ms fail=2%
+0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100
+8s kill frontend-1
+11s kill frontend-2
+14s kill frontend-1
+17s kill frontend-2`,
+		sides: []side{{title: "at most once", queue: "at-most-once"}, {title: "at least once", queue: "at-least-once"},
+			{title: "exactly once", queue: "exactly-once"}},
 		figures: []figure{messages("acknowledged", running, acknowledged), messages("never processed", running, unfinished),
 			messages("stored twice", running, storedTwice), messages("delivered again", running, deliveredAgain)},
 		Finding: "At most once loses work. Only exactly once keeps a producer's retry from becoming a second message. " +
@@ -266,8 +303,9 @@ var all = []Choice{
 	},
 	{
 		Name:    "push",
+		needs:   "an application that receives pushes",
 		Setting: "Each queue gets 2 messages per second. The only frontend is killed, and started again.",
-		faults:  "16s kill frontend-1",
+		text:    "16s kill frontend-1",
 		load: func(s *scenario.Scenario) {
 			w := even(1, 2)
 			w.only(s, workload.Queue{Name: "long"})
@@ -289,17 +327,19 @@ var all = []Choice{
 		Name: "order",
 		Setting: "Each queue gets 30 messages per second, and has eight consumers. A consumer needs 200 ms for a message, " +
 			"and fails at one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
-		load: func(s *scenario.Scenario) {
-			w := work{1, 8, workload.Producer{Rate: 30, Even: true},
-				workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
-			w.only(s, orders)
-			w.producer.Groups = 1
-			w.on(&s.Workload, workload.Queue{Name: "one.fifo"})
-			w.producer.Groups = 20
-			w.on(&s.Workload, workload.Queue{Name: "many.fifo"})
-		},
-		sides: []side{{title: "no order", queue: "orders"}, {title: "one order for all", queue: "one.fifo"},
-			{title: "20 groups, and half of all messages in one", queue: "many.fifo"}},
+		title:   "Order",
+		compare: "Compare the received messages and the end-to-end latency of the three queues.",
+		text: `queue no-order VisibilityTimeout=2
+send no-order rate=30 producers=1
+receive no-order consumers=8 batch=1 work=200ms fail=2%
+queue one-group.fifo VisibilityTimeout=2
+send one-group.fifo rate=30 producers=1 groups=1
+receive one-group.fifo consumers=8 batch=1 work=200ms fail=2%
+queue 20-groups.fifo VisibilityTimeout=2
+send 20-groups.fifo rate=30 producers=1 groups=20
+receive 20-groups.fifo consumers=8 batch=1 work=200ms fail=2%`,
+		sides: []side{{title: "no order", queue: "no-order"}, {title: "one order for all", queue: "one-group.fifo"},
+			{title: "20 groups, and half of all messages in one", queue: "20-groups.fifo"}},
 		figures: []figure{perSecond("processed", deletes, between(started, 20*time.Second)),
 			overtaken("overtaken within their group", between(started, 20*time.Second))},
 		Finding: "A single order allows only one active consumer. More groups bring much of the speed back.",

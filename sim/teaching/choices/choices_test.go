@@ -79,6 +79,35 @@ func TestThePageHasEachTable(t *testing.T) {
 	}
 }
 
+func TestEachChoiceHasLinksToWhatIsMeasuredOrElseACommand(t *testing.T) {
+	page, scenarios := readPages(t), Scenarios()
+	for _, c := range all {
+		_, block, _ := strings.Cut(page, "<!-- bin/sim choices "+c.Name+" -->")
+		block, _, _ = strings.Cut(block, "<!-- end -->")
+		changesInGo := slices.ContainsFunc(c.sides, func(one side) bool { return one.change != nil || one.planted != nil })
+		require.Equal(t, changesInGo || c.load != nil || c.guest != nil, c.needs != "",
+			"%s: needs must be set if, and only if, the text is not the whole experiment", c.Name)
+		if c.needs != "" {
+			require.Contains(t, block, "`make choices ONLY="+c.Name+"`")
+			require.NotContains(t, scenarios, c.scenarioName(0))
+			continue
+		}
+		require.NotEmpty(t, c.compare, c.Name)
+		require.Contains(t, page, "\n## "+c.title+"\n", c.Name)
+		for i, one := range c.sides {
+			name := c.scenarioName(i)
+			require.Contains(t, block, `"playground: `+name+`")`)
+			linked, warnings, err := scenario.CheckText(strings.NewReader(scenarios[name]), &scenario.Organisation{})
+			require.NoError(t, err, name)
+			require.Empty(t, warnings, name)
+			measured, err := c.scenarioOf(&one)
+			require.NoError(t, err, name)
+			linked.Name = c.Name
+			require.Equal(t, measured, linked, name)
+		}
+	}
+}
+
 func TestWhatThePageNamesExists(t *testing.T) {
 	page := strings.ReplaceAll(readPages(t), "\n", " ")
 	each := func(pattern string, least int, check func(found []string)) {

@@ -2,6 +2,7 @@
 // the same load and the same fault. The pages in docs/interview show the tables.
 //
 // choices.go has the experiments, figures.go what is read from their histories, and table.go how it is shown.
+// links.go lets readers repeat an experiment in the playground.
 package choices
 
 import (
@@ -27,9 +28,15 @@ type Choice struct {
 	holds            func(sides [][]float64) bool
 	sides            []side
 	figures          []figure
-	// faults is a scenario as scenario.ReadText reads it, and load changes its cluster and its clients.
-	faults string
-	load   func(*scenario.Scenario)
+	// text is a scenario as scenario.ReadText reads it. The playground shows it under title, and compare tells the reader
+	// where the playground's table shows the Finding.
+	text, title, compare string
+
+	// needs names what the experiment needs beyond a text, which keeps it out of the playground. Only such a choice may
+	// have a load, a guest, or sides with a change or with patches.
+	needs string
+	// load changes the cluster and the clients of text.
+	load func(*scenario.Scenario)
 	// guest is a client that does what no plan can say, and records it.
 	guest func(g *sim.Guest, record func(linearizability.Operation))
 }
@@ -39,6 +46,8 @@ type side struct {
 	title string
 	// queue limits the figures to one queue, if it is set.
 	queue string
+	// lines are added to the text of the choice, for a run of its own.
+	lines string
 	// change makes another cluster, and planted names patches of package bugs that make another program.
 	change  func(*scenario.Scenario)
 	planted []string
@@ -70,7 +79,7 @@ func Names() (names []string) {
 
 // scenarioOf returns what happens to a side.
 func (c *Choice) scenarioOf(one *side) (*scenario.Scenario, error) {
-	s, err := scenario.ReadText(strings.NewReader(c.faults))
+	s, err := scenario.ReadText(strings.NewReader(c.textOf(one)))
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +101,7 @@ func (c *Choice) Measure(programs Programs, ran func(side int, result *outcome.R
 	var shared *sample
 	for i := range c.sides {
 		one := &c.sides[i]
-		whole, own := shared, one.change != nil || one.planted != nil
+		whole, own := shared, one.lines != "" || one.change != nil || one.planted != nil
 		if whole == nil || own {
 			var err error
 			if whole, err = c.run(one, programs); err == nil {

@@ -77,7 +77,8 @@ func wrapped(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Into returns the text of a page with this table in place of the old one. ok is false if the page has no such table.
+// Into returns the text of a page with this table, and how to run it, in place of the old one. ok is false if the page
+// has no such table.
 func (t *Table) Into(page string) (updated string, ok bool) {
 	const end = "<!-- end -->"
 	begin := "<!-- bin/sim choices " + t.Name + " -->\n"
@@ -86,5 +87,5 @@ func (t *Table) Into(page string) (updated string, ok bool) {
 	if !begins || !ends {
 		return "", false
 	}
-	return before + begin + t.Markdown() + end + after, true
+	return before + begin + t.Markdown() + "\n" + t.howToRun() + end + after, true
 }

@@ -29,13 +29,16 @@ var all = []Question{
 		original: survives("Sends pause for %s, until the followers have elected a leader. Clients see %s errors, and "+
 			"no message is lost.", pause.between(300, 2000), failed.zero()),
 		from: "queue jobs", to: "queue jobs ChasquiReplication=leaderless",
-		changed: survives("A queue without a leader needs no election, and pauses for %s.", pause.atMost(299)),
+		changedSetting: "The host that leads the only slot loses power, but the queue is leaderless.",
+		changed:        survives("A queue without a leader needs no election, and pauses for %s.", pause.atMost(299)),
 	},
 	{
 		Name: "split-brain",
 		original: survives("The old leader cannot commit without a majority. The other two hosts take over after %s, "+
 			"and %s messages are delivered twice.", pause.between(300, 2000), repeated.zero()),
 		from: "leader:slot-0", to: "backend-1 backend-2",
+		changedSetting: "Each backend host is partitioned from the other two, but the frontends still reach all " +
+			"three.",
 		changed: survives("Now no host reaches another. Sends pause for %s, until the partition ends, and no message "+
 			"is lost.", pause.between(4500, 10_000)),
 	},
@@ -44,13 +47,15 @@ var all = []Question{
 		original: survives("Each host hands over its leadership before it stops. The longest pause is %s, and clients "+
 			"see %s errors.", pause.atMost(200), failed.zero()),
 		from: "stop", to: "power",
-		changed: survives("Without the handover, sends wait %s for an election.", pause.between(300, 2000)),
+		changedSetting: "The backend hosts lose power, one at a time.",
+		changed:        survives("Without the handover, sends wait %s for an election.", pause.between(300, 2000)),
 	},
 	{
 		Name: "metadata-down",
 		original: survives("Frontends use their caches. The rate of sends is %s before the outage and %s during it, "+
 			"with %s errors.", rateBefore.between(18, 22), rateDuring.between(18, 22), failed.zero()),
-		to: "12s kill frontend-1 frontend-2",
+		to:             "12s kill frontend-1 frontend-2",
+		changedSetting: "All metadata hosts lose power, and both frontends restart during that outage.",
 		changed: survives("The frontends restart with empty caches, so %s requests fail before the metadata service "+
 			"is back.", failed.atLeast(10)),
 	},
@@ -59,6 +64,8 @@ var all = []Question{
 		original: survives("Timeouts follow the clocks of a majority, so %s messages are delivered twice.",
 			repeated.zero()),
 		from: "leader:slot-0", to: allBackends,
+		changedSetting: "The clocks of all backend hosts jump ahead by a minute, while consumers work on messages " +
+			"that are hidden for 30 seconds.",
 		changed: breaks("When all clocks jump, %s messages go to a second consumer while the first still works on "+
 			"them.", repeated.atLeast(1)),
 	},
@@ -67,6 +74,8 @@ var all = []Question{
 		original: survives("After a power loss of 2 s, sends pause for %s in all. Every acknowledged message was "+
 			"synced, so %s are lost.", pause.between(2000, 12_000), lost.zero()),
 		to: "9s lying-disk " + allBackends + " for 2s",
+		changedSetting: "All machines lose power while messages wait. For the last second, the backend disks have " +
+			"reported each fsync without doing it.",
 		changed: breaks("These disks report an fsync without doing it, and %s acknowledged messages are lost.",
 			lost.atLeast(1)),
 	},
@@ -75,13 +84,16 @@ var all = []Question{
 		original: survives("The slowest sends take %s (p99). Then another host takes the lead, so the median during "+
 			"the fault is %s.", slowestSends.between(200, 2000), sendDuring.atMost(20)),
 		from: "leader:slot-0", to: allBackends,
-		changed: survives("With no fast disk left, the median send takes %s.", sendDuring.between(200, 800)),
+		changedSetting: "Each fsync of every backend host takes 200 ms longer.",
+		changed:        survives("With no fast disk left, the median send takes %s.", sendDuring.between(200, 800)),
 	},
 	{
 		Name: "hung-disk",
 		original: survives("The process exits when its disk has not responded for 3 s, and another host takes the "+
 			"lead. Sends pause for %s.", pause.between(2500, 6000)),
 		from: "leader:slot-0", to: "backend-1 backend-2",
+		changedSetting: "Two of the three backend disks stop responding, but the processes and the network still " +
+			"work.",
 		changed: survives("One working disk is no majority, so sends pause for %s, until the disks respond again.",
 			pause.between(7500, 18_000)),
 	},
@@ -90,7 +102,8 @@ var all = []Question{
 		original: survives("Sends are rejected for %s, and resume when there is free space. Consumers still receive "+
 			"the waiting messages, of which %s are late.", pause.between(5000, 12_000), late.zero()),
 		from: allBackends, to: "backend-1",
-		changed: survives("Two disks with free space are a majority, so the longest pause is %s.", pause.atMost(4000)),
+		changedSetting: "One of the three backend disks is full while messages wait.",
+		changed:        survives("Two disks with free space are a majority, so the longest pause is %s.", pause.atMost(4000)),
 	},
 	{
 		Name: "two-disks",
@@ -98,13 +111,15 @@ var all = []Question{
 			"messages are unavailable until an operator acts, and in this run %s are lost.",
 			unavailable.atLeast(20), lost.zero()),
 		from: "backend-1 backend-2", to: allBackends,
-		changed: breaks("No copy is left, and %s acknowledged messages are lost.", lost.atLeast(20)),
+		changedSetting: "All three disks die while messages wait.",
+		changed:        breaks("No copy is left, and %s acknowledged messages are lost.", lost.atLeast(20)),
 	},
 	{
 		Name: "five-replicas",
 		original: survives("Two lost disks now cause a pause of %s, and %s messages are unavailable. Before the "+
 			"fault, the median send takes %s.", pause.atMost(3000), unavailable.zero(), sendBefore.atMost(6)),
 		from: "backend-1 backend-2", to: allBackends,
+		changedSetting: "Three disks die while messages wait. Each message has five copies.",
 		changed: breaks("The two remaining disks are no majority, so the queue stops with %s messages unavailable.",
 			unavailable.atLeast(20)),
 	},
@@ -112,7 +127,8 @@ var all = []Question{
 		Name: "three-zones",
 		original: survives("With three data centers, sends pause for %s, and no message is lost. Before the fault, "+
 			"the median send takes %s.", pause.atMost(10_000), sendBefore.atMost(6)),
-		to: "distance 10ms",
+		to:             "distance 10ms",
+		changedSetting: "One of three data centers burns down. They are 10 ms apart.",
 		changed: survives("The data centers are now 10 ms apart, so a round trip takes 20 ms. A send needs one to three "+
 			"of them, and the median is %s even before the fault.", sendBefore.roundTrips(1, 3, 20)),
 	},
@@ -121,20 +137,24 @@ var all = []Question{
 		original: breaks("No. The data center with two of the three replicas is lost, and the rate of sends falls "+
 			"from %s to %s until an operator acts.", rateBefore.atLeast(20), rateAfter.zero()),
 		from: "zone-1", to: "zone-2",
-		changed: survives("The smaller data center is lost, and sends continue at %s.", rateAfter.atLeast(20)),
+		changedSetting: "The smaller of two data centers burns down.",
+		changed:        survives("The smaller data center is lost, and sends continue at %s.", rateAfter.atLeast(20)),
 	},
 	{
 		Name: "far-hosts",
 		original: survives("With replicas that are 40 ms apart, the median send takes %s instead of %s. It waits for "+
 			"one round trip of 80 ms.", sendDuring.roundTrips(1, 1, 80), sendBefore.atMost(localSendMs)),
 		from: "queue jobs", to: "queue jobs ChasquiReplication=asynchronous",
-		changed: survives("A send takes %s, but is acknowledged when only one disk has it.", sendDuring.atMost(6)),
+		changedSetting: "A packet between any two backend hosts takes 40 ms longer, and replication is asynchronous.",
+		changed:        survives("A send takes %s, but is acknowledged when only one disk has it.", sendDuring.atMost(6)),
 	},
 	{
 		Name: "lost-responses",
 		original: survives("Producers retry sends that had already succeeded, and consumers get %s messages more "+
 			"than once.", repeated.atLeast(5)),
 		from: "queue jobs", to: "queue jobs ChasquiDelivery=exactlyOnce",
+		changedSetting: "The clients' connections break five times while many sends are in flight, and the queue " +
+			"deduplicates retries.",
 		changed: survives("The queue recognises each retry by its deduplication ID, and consumers get %s messages "+
 			"more than once.", repeated.zero()),
 	},
@@ -143,6 +163,7 @@ var all = []Question{
 		original: survives("Work takes 1 s on average, and so does the timeout. Although nothing fails, %s messages "+
 			"are delivered more than once.", calmRepeated.atLeast(10)),
 		from: "VisibilityTimeout=1", to: "VisibilityTimeout=10",
+		changedSetting: "Consumers work for 1 s on average, and their messages are hidden for 10 s.",
 		changed: survives("Now %s messages are delivered more than once, but a dead consumer's messages would wait "+
 			"ten times as long.", calmRepeated.atMost(1)),
 	},
@@ -152,6 +173,8 @@ var all = []Question{
 			"message group. %s messages are more than a second late, and the median message arrives after %s.",
 			calmLate.atLeast(50), calmLatency.atLeast(100)),
 		from: "jobs.fifo", to: "jobs",
+		changedSetting: "Consumers fail at one message in 20, which returns after its visibility timeout. The queue " +
+			"has no order.",
 		changed: survives("A standard queue delivers past a failed message: %s are late, and the median is %s.",
 			calmLate.zero(), calmLatency.atMost(20)),
 	},

@@ -5,6 +5,7 @@
 //
 //	questions.go  the questions and their claims
 //	review.go     runs a question, and writes its answer into the page
+//	texts.go      the scenarios of a question, which are both measured and linked
 //	claim.go      reads and checks the cells
 package review
 
@@ -18,6 +19,7 @@ import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
 	"chasqui/sim/scenario"
+	"chasqui/sim/teaching/playlink"
 )
 
 // Page shows the answers. Its path begins at the root of the repository.
@@ -28,7 +30,9 @@ type Question struct {
 	// Name is the name of the scenario file, without its directory and extension.
 	Name string
 	// The change replaces every occurrence of from with to. If from is empty, it adds to as a line.
-	from, to          string
+	from, to string
+	// changedSetting describes the scenario with the change, as the comment in the file describes it without.
+	changedSetting    string
 	original, changed claim
 }
 
@@ -57,23 +61,8 @@ func Named(names ...string) ([]Question, error) {
 	return found, nil
 }
 
-func (q *Question) file() string { return "examples/what-if/" + q.Name + ".txt" }
-
-// texts returns the scenario file, and the same file with the change.
-func (q *Question) texts(repository fs.FS) (original, changed string, err error) {
-	data, err := fs.ReadFile(repository, q.file())
-	if err != nil {
-		return "", "", fmt.Errorf("%w: run this command in the root of the repository", err)
-	}
-	original = string(data)
-	if q.from == "" {
-		return original, original + "\n" + q.to + "\n", nil
-	}
-	if !strings.Contains(original, q.from) {
-		return "", "", fmt.Errorf("%s does not contain %q, which the question changes", q.file(), q.from)
-	}
-	return original, strings.ReplaceAll(original, q.from, q.to), nil
-}
+// marker is the line of the page after which the answer begins.
+func (q *Question) marker() string { return "<!-- bin/sim review " + q.Name + " -->" }
 
 // Runner runs a scenario in the simulator.
 type Runner func(*scenario.Scenario) (*outcome.Result, error)
@@ -131,14 +120,15 @@ func (a *Answer) Markdown() string {
 	if q.from == "" {
 		change = fmt.Sprintf("Add the line `%s`", q.to)
 	}
-	return fmt.Sprintf("- **Answer** ([%s.txt](../%s)): %s\n- **Change it:** %s. %s\n", q.Name, q.file(),
-		q.original.sentence(a.original), change, q.changed.sentence(a.changed))
+	return fmt.Sprintf("- **Answer** ([%s.txt](../%s)): %s\n  %s.\n- **Change it:** %s. %s\n  %s.\n", q.Name, q.file(),
+		q.original.sentence(a.original), playlink.Markdown("Run it", q.originalName(), ""),
+		change, q.changed.sentence(a.changed), playlink.Markdown("Run it with the change", q.changedName(), ""))
 }
 
 // Into returns the text of the page with this answer in place of the old answer.
 func (a *Answer) Into(page string) (string, error) {
 	const end = "<!-- end -->"
-	begin := "<!-- bin/sim review " + a.question.Name + " -->"
+	begin := a.question.marker()
 	before, rest, _ := strings.Cut(page, begin)
 	old, after, found := strings.Cut(rest, end)
 	if !found || strings.Contains(old, "<!--") {

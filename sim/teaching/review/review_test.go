@@ -72,6 +72,54 @@ func TestEachChangeGivesAnotherValidScenario(t *testing.T) {
 	}
 }
 
+func TestEachRunHasALinkToTheScenarioThatIsMeasured(t *testing.T) {
+	page := readPage(t)
+	scenarios, err := Scenarios(repository)
+	require.NoError(t, err)
+	for _, q := range all {
+		var measured []*scenario.Scenario
+		_, err := q.Ask(repository, func(s *scenario.Scenario) (*outcome.Result, error) {
+			measured = append(measured, s)
+			return &outcome.Result{Scenario: s}, nil
+		})
+		require.NoError(t, err)
+		_, block, _ := strings.Cut(page, q.marker())
+		block, _, _ = strings.Cut(block, "<!-- end -->")
+		for i, name := range []string{q.originalName(), q.changedName()} {
+			require.Contains(t, block, `"playground: `+name+`")`)
+			linked, err := scenario.ReadText(strings.NewReader(scenarios[name]))
+			require.NoError(t, err, name)
+			require.Equal(t, measured[i], linked, name)
+		}
+		require.NotEmpty(t, q.changedSetting, q.Name)
+
+		file, err := fs.ReadFile(repository, q.file())
+		require.NoError(t, err)
+		replayed, err := scenario.ReadText(strings.NewReader(string(file)))
+		require.NoError(t, err)
+		require.Equal(t, measured[0], replayed, q.Name)
+	}
+}
+
+func TestAScenarioBeginsWithItsQuestionAndDescribesItself(t *testing.T) {
+	const page = "### 1. Other?\n\n### 2. Why?\n\n<!-- bin/sim review a -->\n"
+	for _, file := range []string{"# zone-1 dies.\n10s power zone-1\n", "\ufeff# zone-1 dies.\r\n10s power zone-1"} {
+		files := fstest.MapFS{Page: {Data: []byte(page)}, "examples/what-if/a.txt": {Data: []byte(file)}}
+		q := Question{Name: "a", from: "zone-1", to: "zone-2", changedSetting: "Another zone dies."}
+		original, changed, err := q.texts(files)
+		require.NoError(t, err)
+		require.Equal(t, "# Why?\n# zone-1 dies.\n10s power zone-1\n", original)
+		require.Equal(t, "# Why?\n# Another zone dies.\n"+
+			"# The change: \"zone-1\" was replaced with \"zone-2\".\n10s power zone-2\n", changed)
+
+		q.from, q.to = "", "slots 1"
+		_, changed, err = q.texts(files)
+		require.NoError(t, err)
+		require.Equal(t, "# Why?\n# Another zone dies.\n"+
+			"# The change: the line \"slots 1\" was added.\n10s power zone-1\nslots 1\n", changed)
+	}
+}
+
 // ".ci/long choices" measures the answers again.
 func TestTheRecordedAnswersHold(t *testing.T) {
 	page := readPage(t)
@@ -139,6 +187,8 @@ func TestMistakesAreNamed(t *testing.T) {
 	require.ErrorContains(t, err, "root of the repository")
 	_, err = q.Ask(fstest.MapFS{q.file(): {Data: []byte("slots 1")}}, nil)
 	require.ErrorContains(t, err, "does not contain")
+	_, err = q.Ask(fstest.MapFS{q.file(): {Data: []byte("queue jobs")}, Page: {Data: []byte(q.marker())}}, nil)
+	require.ErrorContains(t, err, "lacks a numbered heading")
 
 	withoutEnd := "<!-- bin/sim review leader-dies -->\n<!-- bin/sim review split-brain -->\n<!-- end -->"
 	_, err = (&Answer{question: q}).Into(withoutEnd)
