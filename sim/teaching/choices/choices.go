@@ -67,7 +67,8 @@ var all = []Choice{
 		Name:    "balancers",
 		Setting: "24 producers each send one message per second. The balancer that holds the first virtual IP loses power.",
 		title:   "Load balancers",
-		compare: "Compare the longest gap in sends during the fault, which comes after 70 seconds.",
+		compare: "The fault comes after 70 seconds. Compare the longest gap in sends, in which no producer at all could " +
+			"send.",
 		// Clients choose anew when all addresses are held, and after a minute each is at its primary.
 		text: `queue orders VisibilityTimeout=2
 send orders rate=24 producers=24
@@ -275,8 +276,9 @@ receive asynchronous consumers=1 work=20ms
 		Name: "delivery",
 		Setting: "Each queue has six producers, which retry when they get no response. Frontends are killed four " +
 			"times, and consumers abandon about one message in 50. The backend hosts are 100 ms away.",
-		title:   "Delivery guarantees",
-		compare: "Compare the repeated messages of the three queues.",
+		title: "Delivery guarantees",
+		compare: "Compare the lost and the repeated messages of the three queues. A message that a consumer abandons does " +
+			"not count as lost there, because it was delivered.",
 		text: `queue at-most-once VisibilityTimeout=2 ChasquiDelivery=atMostOnce
 send at-most-once rate=24 producers=6
 receive at-most-once consumers=2 work=20ms fail=2%
