@@ -54,8 +54,10 @@ func TestThePageSaysWhatTheRunShowed(t *testing.T) {
 
 const firstAnswer = ".answers button:enabled"
 
-func answerExperiment(p *tab, number int) {
+// answerExperiment answers after some seconds of the run. Another time gives another run.
+func answerExperiment(p *tab, number, after int) {
 	p.open(fmt.Sprint(IndexFile, "?experiment=", number))
+	p.until(fmt.Sprint("parseFloat(document.querySelector('#speeds output').innerText) >= ", after))
 	p.untilThereIs(firstAnswer)
 	p.do("document.querySelector('" + firstAnswer + "').click()")
 }
@@ -63,7 +65,7 @@ func answerExperiment(p *tab, number int) {
 // playToTheEnd plays an experiment until it has its usual result. Then the reader continues with a fault of their own.
 func playToTheEnd(p *tab, number int, mistake string) {
 	for try := 1; try == 1 || try <= triesMax && p.text("#why") == ""; try++ {
-		answerExperiment(p, number)
+		answerExperiment(p, number, 4+try)
 		p.choose(speedList, fastest)
 		p.untilThereIs("#conclusion")
 	}
@@ -86,7 +88,7 @@ func playToTheEnd(p *tab, number int, mistake string) {
 }
 
 func endEarly(p *tab, number int, mistake string) {
-	answerExperiment(p, number)
+	answerExperiment(p, number, 0)
 	p.choose(speedList, paused)
 	p.click("End all faults")
 	p.untilThereIs("#hash")

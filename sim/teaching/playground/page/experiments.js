@@ -1,6 +1,6 @@
 // Guided experiments. The reader first says what will happen. Then it happens, and the page says what the run showed.
 //
-// steps are what happens, with the seconds after the answer: a fault, written as in a scenario, { ends } with the index
+// steps are what happens, with the seconds since the first fault: a fault as in a scenario, { ends } with the index
 // of the step whose fault ends then, or { sends } with a queue that gets a message, so that a send meets the fault. All
 // other faults end when the reader leaves. $1 is the backend host that leads, $2 and $3 are the other two, and $zone is
 // the data center with the virtual IP. after is how long the reader watches, in seconds of the run.
@@ -12,6 +12,8 @@
 
 const SLOW = 0.1 * SECOND; // a send without a fault takes a few milliseconds
 const PROBES = [[0, { sends: 'orders' }], [0, { sends: 'sensors' }]];
+// Each queue has four consumers and a delay of two seconds, so all consumers are at work when the fault begins.
+const WORK_FOR_ALL = PROBES.flatMap(([, message]) => Array(4).fill([-2.125, message]));
 
 const plural = (n, thing) => `${n || 'no'} ${thing}${n === 1 ? '' : 's'}`;
 
@@ -121,7 +123,7 @@ const EXPERIMENTS = [
       'may deliver the same message, so consumers can get a message twice.',
   },
   {
-    title: 'The same message twice', steps: [[0, 'cut client-2']], after: 10, speed: 1,
+    title: 'The same message twice', steps: [...WORK_FOR_ALL, [0, 'cut client-2']], after: 10, speed: 1,
     question: 'Some consumers run on client-2. It is partitioned while they work on messages. What happens to these ' +
       'messages?',
     answers: ['They are lost with the client', 'Other consumers get them later', 'They wait until client-2 is back'],

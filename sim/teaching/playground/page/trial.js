@@ -4,7 +4,7 @@ const CALM = 0.3 * SECOND; // an experiment begins when no send takes longer
 
 // trial is the experiment that is open, or null. It has
 //   number, answer   the indexes of the experiment and of the reader's answer
-//   began, names     when the reader answered, and what $1, $2, $3 and $zone stand for
+//   began, names     when the first fault begins, and what $1, $2, $3 and $zone stand for
 //   faults           for each step so far, the number of the fault that it injected, or null
 //   lasted           how long the faults went on, once they are over or measured
 //   complete         whether that was as long as the experiment needs
@@ -65,7 +65,7 @@ function perform(what) {
 // advance does the steps that are due, and sets the alarm for the next one. So they happen on time at any speed.
 function advance() {
   const { steps, after, mistake } = EXPERIMENTS[trial.number];
-  trial.began ??= run.at;
+  trial.began ??= run.at - Number(steps[0][0]) * SECOND;
   const timeOf = (step) => trial.began + Number(steps[step]?.[0] ?? after) * SECOND;
   while (trial.faults.length < steps.length && timeOf(trial.faults.length) <= run.at) {
     trial.faults.push(perform(steps[trial.faults.length][1]));
@@ -83,7 +83,7 @@ function advance() {
 function stopWatching() {
   if (!trial || trial.answer === null || trial.lasted !== null) return;
   run.alarm = null;
-  trial.began ??= run.at;
+  trial.began = Math.min(trial.began ?? run.at, run.at);
   trial.lasted = run.at - trial.began;
   if (EXPERIMENTS[trial.number].mistake) return;
   look();
