@@ -9,6 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	console "chasqui/frontend/services/console/page"
 	"chasqui/node/nodetest"
 	"chasqui/sim/scenario"
 	"chasqui/sim/teaching/lessons"
@@ -112,9 +113,8 @@ func TestSettingsChangeOnlyWhatTheyName(t *testing.T) {
 	const own = " #1 \"a\"\u00a0 \\ 🏔"
 	edited := evaluate[[]string](t, fmt.Sprintf(`
 		const jobs = 'queue jobs DelaySeconds=2 ChasquiReplication=leaderless # slow\nqueue other\ndistance 5ms\n9s end\n';
-		run.seen = { Queues: [{ Name: 'orders' }, { Name: 'payments.fifo' }] };
 		return [[OWN_SCENARIO, 'orders'], [jobs, 'jobs'], ['zones 2', 'orders']].map(([text, queue]) => {
-			const changed = withReplication(declaringQueues(withDistance(text, 0.4)), queue, 'asynchronous');
+			const changed = withReplication(keepingLoad(withDistance(text, 0.4)), queue, 'asynchronous');
 			return withLine(withDistance(changed, 40), '8s message ' + queue + ' ' + quoted('%s'));
 		});`, strings.ReplaceAll(own, `\`, `\\`)), "address.js", "run.js", "message.js", "settings.js")
 	require.Len(t, edited, 3)
@@ -128,6 +128,113 @@ func TestSettingsChangeOnlyWhatTheyName(t *testing.T) {
 		require.Equal(t, []int{2, 2, 0}[i], s.Workload.Queues[0].DelaySeconds, text)
 		require.Equal(t, own, s.Messages[0].Text)
 	}
+}
+
+// Two runs can be compared only if the clients of a scenario that names no queue stay the same.
+func TestChoosingTheReplicationKeepsTheDefaultLoad(t *testing.T) {
+	const text = "# A title\nzones 2\n10s power zone-1 for ever\n"
+	edited := evaluate[string](t, fmt.Sprintf("return withReplication(keepingLoad(%q), 'orders', 'leaderless');", text),
+		"settings.js")
+	require.True(t, strings.HasPrefix(edited, "# A title\n"), edited)
+	got, err := scenario.ReadText(strings.NewReader(edited))
+	require.NoError(t, err)
+	want, err := scenario.ReadText(strings.NewReader(text))
+	require.NoError(t, err)
+	want.Workload.Queues[0].Leaderless = true
+	require.Equal(t, want.Workload, got.Workload)
+	require.Equal(t, want.Topology, got.Topology)
+	require.Equal(t, want.Faults, got.Faults)
+}
+
+// withoutCluster runs the body of a function beside the experiments, with a simulator that does nothing. panel shows
+// the experiment, and restarts lists the experiments for which the page has asked for a new run.
+func withoutCluster[T any](t *testing.T, body string) T {
+	t.Helper()
+	helpers := console.Script("template.js", "glossary.js") + `
+		const panel = document.createElement('div'), $ = () => panel, restarts = [];
+		const draw = () => render(panel, experiments());
+		const restart = ({ experiment }) => restarts.push(experiment);
+		const OWN_SCENARIO = '', Faults = [];
+		const Hosts = [1, 2, 3].map((n) => ({ Name: 'backend-' + n, Role: 'backend', Faults }));
+		Object.assign(run, { phase: 'running', seen: { Hosts, Queues: [] }, ask: () => ({ number: 0 }) });
+		const switchOff = CONTROLS.find(({ kind }) => kind === 'power');
+		chosen = 'backend-1';`
+	return evaluate[T](t, helpers+body, "run.js", "facts.js", "controls.js", "experiments.js", "trial.js")
+}
+
+// The cluster may never recover from the reader's faults, so an experiment must not wait for that.
+func TestAnExperimentAfterOwnFaultsGetsANewRun(t *testing.T) {
+	require.Equal(t, []int{3}, withoutCluster[[]int](t, `begin(1); leave(); act(switchOff); begin(2); return restarts;`))
+	for _, spoil := range []string{"act(switchOff);", "run.phase = 'judged'; run.verdict = {}; draw();"} {
+		require.Equal(t, []int{2}, withoutCluster[[]int](t, `begin(1);`+spoil+`
+			panel.querySelector('button:enabled').click();
+			return restarts;`), spoil)
+	}
+}
+
+// "One of three is left" says nothing about one host if the reader switches a second one on.
+func TestEndingAFaultDisturbsAnExperimentUntilItIsMeasured(t *testing.T) {
+	require.Equal(t, []string{"during", ""}, withoutCluster[[]string](t, `
+		return [null, { orders: {}, sensors: {} }].map((measured) => {
+			Faults.length = 0;
+			begin(2);
+			answer(0);
+			Object.assign(trial, { measured, lasted: SECOND });
+			Faults.push({ Kind: 'power', Number: 0 });
+			act(switchOff);
+			return trial.disturbed;
+		});`))
+}
+
+// The simulator shuts down all hosts before its verdict, which is no part of the run.
+func TestTheDiagramKeepsTheHostsAfterTheVerdict(t *testing.T) {
+	require.Equal(t, []bool{true, false}, evaluate[[]bool](t, `
+		const seen = (...running) => ({ Hosts: running.map((Running) => ({ Running })), Message: {} });
+		see(seen(true, false));
+		seeVerdict({ Seen: seen(false, false) });
+		return run.seen.Hosts.map((host) => host.Running);`, "run.js"))
+}
+
+// On machines with all roles, two hosts that lead different groups must not look like a split brain. The first machine
+// also starts twice without a fault, which is no restart.
+func TestMachinesWithAllRolesShowNoFaultThatDidNotHappen(t *testing.T) {
+	require.Equal(t, "leads catalog; leads slot-0; restarts at 4", evaluate[string](t, `
+		const LIKE = 'like playground';
+		const notes = ['catalog', 'slot-0'].map((group) => noteOf({ Running: true, Role: 'serve', Leads: [group] }));
+		for (const [Kind, What] of [['boot', ''], ['boot', 'restarts at 2'], ['crash', ''], ['boot', 'restarts at 4']]) {
+			remember({ Kind, What, Hosts: ['serve-1'] });
+		}
+		return [...notes, ...run.story.map(({ What }) => What).filter(Boolean)].join('; ');`, "run.js", "picture.js"))
+}
+
+func TestAScenarioMayHaveCRLFAndABOM(t *testing.T) {
+	require.Equal(t, "# Title\nzones 2\n", evaluate[string](t,
+		`return readAddress(linkTo('\ufeff# Title\r\nzones 2\r\n', '')).text;`,
+		"address.js", "run.js", "facts.js", "experiments.js"))
+}
+
+// A page that is served without HTTPS has no clipboard.
+func TestCopyingWithoutAClipboardShowsTheText(t *testing.T) {
+	require.Equal(t, "the link", evaluate[string](t, `
+		let shown = '';
+		const navigator = {}, prompt = (_, text) => { shown = text; };
+		copied('the link', {});
+		return shown;`, "verdict.js"))
+}
+
+// The experiment "Destroy a disk" asks the reader to break more hosts.
+func TestProjectorModeShowsTheControlsOfTheChosenHost(t *testing.T) {
+	ctx, dir := nodetest.Browser(t), t.TempDir()
+	require.NoError(t, Write(dir, ""))
+	address := "file://" + filepath.ToSlash(dir) + "/" + IndexFile + "?experiment=8&large"
+	require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1280, 720), chromedp.Navigate(address)))
+	visible, err := chromedp.Run(ctx, chromedp.Evaluate[[]bool](`['<p>Choose</p>', '<h2>backend-1</h2>'].map((content) => {
+		const controls = document.getElementById('controls');
+		controls.innerHTML = content;
+		return controls.checkVisibility();
+	})`))
+	require.NoError(t, err)
+	require.Equal(t, []bool{false, true}, visible)
 }
 
 // A send that was slow because of a fault is shown until the next fault.

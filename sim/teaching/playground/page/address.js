@@ -22,6 +22,7 @@ function readAddress(address) {
   }
   const length = searchParams.get('length');
   if (length !== null && (!text || Number(length) > bytesOf(text))) throw new Error(CUT_SHORT);
+  text = text.replace(/^\ufeff/, '').replaceAll('\r\n', '\n');
 
   let experiment = null;
   if (searchParams.has('experiment') && !text) {

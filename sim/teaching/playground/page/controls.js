@@ -39,7 +39,8 @@ function under({ kind }) {
 
 function act(control) {
   const numbers = under(control);
-  if (!numbers.size) noteOwnFault();
+  if (numbers.size) noteOwnRepair();
+  else noteOwnFault();
   if (numbers.size) numbers.forEach(lift);
   else if (control.kind === 'zone-outage') fault(`zone-outage by ${chosen}`);
   else fault([control.kind, ...(typeof chosen === 'number' ? serversIn(chosen) : [chosen]), ...(control.by ? ['by', control.by] : [])].join(' '));

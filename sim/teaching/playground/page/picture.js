@@ -22,7 +22,7 @@ const leadsOrders = () => run.text.startsWith(LIKE) &&
 
 function noteOf(host) {
   if (!host.Running) return host.Role === 'client' ? 'switched off' : 'down';
-  if (host.Leads?.length && host.Role !== 'backend') return 'leads';
+  if (host.Leads?.length && host.Role === 'metadata') return 'leads';
   if (host.Leads?.length) return `leads ${leadsOrders() ? 'orders' : host.Leads.join(', ')}`;
   return host.HasVIP ? 'has the IP' : undefined;
 }

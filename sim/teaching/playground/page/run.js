@@ -71,6 +71,8 @@ function endFaults() {
 function remember(moment) {
   if (moment.Kind === 'violation' && run.story.some(({ Means }) => Means === moment.Means)) moment.What = '';
   const [latest, before] = run.story.filter(({ Hosts }) => Hosts?.[0] === moment.Hosts?.[0]);
+  // The first of three machines creates an invitation before it starts as a server.
+  if (moment.Kind === 'boot' && latest?.Kind === 'boot') moment.What = '';
   const again = moment.Kind === 'exit' && latest?.Kind === 'boot' && before?.Kind === 'exit';
   if (again) run.story.splice(run.story.indexOf(latest), 1);
   else run.story.unshift(moment);
@@ -108,6 +110,13 @@ function see(seen) {
   }
 }
 
+// seeVerdict keeps the hosts as they were seen last, because the simulator shuts them all down before its verdict.
+function seeVerdict(verdict) {
+  run.verdict = verdict;
+  see({ ...verdict.Seen, Hosts: (run.seen ?? verdict.Seen).Hosts });
+  run.phase = 'judged';
+}
+
 function fail(error) {
   run.phase = 'failed';
   run.failure = error.message;
@@ -132,9 +141,7 @@ async function start(changed) {
       const reason = lines.find((line) => /^(panic|fatal error):/.test(line)) ?? lines.at(-1);
       throw new Error(reason ?? `the simulator has exited with code ${code}`);
     }
-    run.verdict = JSON.parse(lines.at(-1));
-    see(run.verdict.Seen);
-    run.phase = 'judged';
+    seeVerdict(JSON.parse(lines.at(-1)));
   } catch (error) {
     fail(error);
     console.error(error);

@@ -23,10 +23,12 @@ function withReplication(text, queue, mode) {
   return text.split('\n').map((old) => (declares(wordsOf(old)) ? line : old)).join('\n'); // the order matters
 }
 
-// declaringQueues returns a scenario in which a line about one queue does not replace the other queues.
-function declaringQueues(text) {
+const DEFAULT_LOAD = 'like leader-dies # only for its queues and clients, which are the default ones\n';
+
+// keepingLoad returns a scenario in which a line about one queue does not replace the default queues and clients.
+function keepingLoad(text) {
   if (text.split('\n').some((line) => ['like', 'queue'].includes(wordsOf(line)[0]))) return text;
-  return run.seen.Queues.reduce((longer, { Name }) => withLine(longer, `queue ${Name}`), text);
+  return text.replace(/^(#.*\n)*/, (comments) => `${comments}${DEFAULT_LOAD}`);
 }
 
 // The comments of a scenario describe it as it was, so a changed scenario says that it is one.
@@ -50,7 +52,7 @@ function settings() {
   const replication = ({ Name, Replication, NeedsLeader }) => html`<label>Replication of ${Name}
     <select name=${`replication of ${Name}`} disabled=${NeedsLeader}
       title=${NeedsLeader ? 'An order, and deliveries at most once or exactly once, need a leader.' : null}
-      @change=${({ target }) => change(withReplication(declaringQueues(run.text), Name, target.value))}>
+      @change=${({ target }) => change(withReplication(keepingLoad(run.text), Name, target.value))}>
       ${Object.entries(REPLICATION).map(([mode, name]) => html`<option value=${mode}
         .selected=${mode === Replication}>${name}</option>`)}</select></label>`;
   return html`<h2>Settings</h2><p class="soft">A change starts a new run.</p>

@@ -9,20 +9,27 @@ const CALM = 0.3 * SECOND; // an experiment begins when no send takes longer
 //   lasted           how long the faults went on, once they are over or measured
 //   complete         whether that was as long as the experiment needs
 //   measured         what the experiment's told and shown get. It never changes, whatever the run does later
-//   disturbed        whether the reader has injected faults 'during' or 'after' the experiment
+//   disturbed        whether the reader has changed the faults 'during' the experiment, or added some 'after' it
 let trial = null;
+let hasOwnFaults = false; // the cluster may never recover from them
 
 function openTrial(number) {
   trial = { number, answer: null, faults: [], lasted: null, complete: false, measured: null, disturbed: '' };
 }
 
 function noteOwnFault() {
-  if (trial && trial.answer !== null) trial.disturbed ||= trial.measured ? 'after' : 'during';
+  hasOwnFaults = true;
+  if (trial) trial.disturbed ||= trial.measured ? 'after' : 'during';
+}
+
+function noteOwnRepair() {
+  if (trial && !trial.measured) trial.disturbed = 'during';
 }
 
 function begin(number) {
   const { mistake = '' } = EXPERIMENTS[number];
-  if (mistake !== run.mistake || run.text !== OWN_SCENARIO || run.phase !== 'running') { // it needs another run
+  const needsNewRun = hasOwnFaults || mistake !== run.mistake || run.text !== OWN_SCENARIO || run.phase !== 'running';
+  if (needsNewRun) {
     restart({ experiment: number + 1 });
     return;
   }
@@ -122,7 +129,7 @@ function conclude({ number, answer: given, lasted, complete, measured, disturbed
     return { shown: null, judgement: 'You ended the experiment early, so it does not answer the question.', facts };
   }
   if (disturbed === 'during') {
-    return { shown: null, judgement: 'You added faults of your own, so this run does not answer the question.', facts };
+    return { shown: null, judgement: 'You changed the faults, so this run does not answer the question.', facts };
   }
   const shown = e.shown(measured);
   if (shown === null) return { shown, judgement: 'This run does not answer the question. Try it again.', facts };
@@ -145,6 +152,7 @@ function experiments() {
   if (!trial) return experimentList();
   const e = EXPERIMENTS[trial.number], next = EXPERIMENTS[trial.number + 1], running = run.phase === 'running';
   const recovers = running && trial.answer === null && run.seen.Queues.some((queue) => queue.Slowest > CALM);
+  const spoiled = trial.answer === null && (trial.disturbed !== '' || run.verdict !== null);
   const result = trial.measured && conclude(trial, run.verdict?.Messages);
   const lookOf = (i) => {
     if (i === result?.shown) return 'right';
@@ -153,8 +161,11 @@ function experiments() {
   };
   return html`<h2>${e.title}</h2><p>${explained(e.question)}</p>
     <div class="answers">${e.answers.map((text, i) => html`<button type="button" class=${lookOf(i)}
-      disabled=${trial.answer !== null || !running || recovers} @click=${() => answer(i)}>${text}</button>`)}</div>
-    ${recovers ? html`<p class="soft">The cluster is still recovering from the previous faults.</p>` : ''}
+      disabled=${trial.answer !== null || !running || recovers || spoiled}
+      @click=${() => answer(i)}>${text}</button>`)}</div>
+    ${recovers && !spoiled ? html`<p class="soft">The cluster is still recovering from the previous faults.</p>` : ''}
+    ${spoiled ? html`<p>This experiment needs a running cluster without other faults. <button type="button"
+      @click=${() => restart({ experiment: trial.number + 1 })}>Open it in a new run</button></p>` : ''}
     <div aria-live="polite">
       ${trial.answer !== null && !result && running ? html`<p class="watch">${e.watch}</p>` : ''}
       ${result ? html`<p id="conclusion"><strong>${result.judgement}</strong> ${result.facts}</p>` : ''}

@@ -1,11 +1,16 @@
 // The verdict on a run that is over, and how to repeat the run. Package sim/report has made its sentences.
 
-const copied = async (text, event) => {
-  const button = event.currentTarget, before = button.textContent;
-  await navigator.clipboard.writeText(text);
+async function copied(text, { currentTarget: button }) {
+  try {
+    await navigator.clipboard.writeText(text);
+  } catch { // the reader has denied it, or the page was served without HTTPS
+    prompt('The browser does not let this page use the clipboard. Copy the text from here:', text);
+    return;
+  }
+  button.dataset.label ??= button.textContent;
   button.textContent = 'Copied';
-  setTimeout(() => { button.textContent = before; }, 1500);
-};
+  setTimeout(() => { button.textContent = button.dataset.label; }, 1500);
+}
 
 // happened shows step by step how a promise was broken. It begins where a host first has the message.
 let step = null;
