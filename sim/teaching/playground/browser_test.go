@@ -207,6 +207,20 @@ func TestMachinesWithAllRolesShowNoFaultThatDidNotHappen(t *testing.T) {
 		return [...notes, ...run.story.map(({ What }) => What).filter(Boolean)].join('; ');`, "run.js", "picture.js"))
 }
 
+// Go's garbage collector calls poll_oneoff, and can start during a command. An import that suspends would then throw.
+func TestTheSimulatorCanPollDuringACommand(t *testing.T) {
+	require.Equal(t, "function", evaluate[string](t, `
+		let system;
+		const WebAssembly = Object.create(globalThis.WebAssembly);
+		WebAssembly.Module = { imports: () => [] };
+		WebAssembly.instantiate = (_, imports) => {
+			system = imports.wasi_snapshot_preview1;
+			return new Promise(() => {});
+		};
+		simulate({ scenario: '' });
+		return typeof system.poll_oneoff;`, "hypervisor.js"))
+}
+
 func TestAScenarioMayHaveCRLFAndABOM(t *testing.T) {
 	require.Equal(t, "# Title\nzones 2\n", evaluate[string](t,
 		`return readAddress(linkTo('\ufeff# Title\r\nzones 2\r\n', '')).text;`,

@@ -84,7 +84,7 @@ const wait = (ms) => new Promise((done) => {
 // return a promise. print gets the lines that the simulator writes. started is called with a function that asks the simulator something while it runs.
 /** @param {{ simulator: WebAssembly.Module, product: WebAssembly.Module } & Record<string, any>} options */
 async function simulate({ simulator, product, scenario, pace, print, started }) {
-  let world, calls, shared, asleep = false;
+  let world, calls, shared;
   const guests = new Map();
   const flag = (at, value) => world.view.setUint32(shared + at, value, true);
   const room = (length) => world.slice(shared + BUFFER, length); // the simulator's end of the buffer
@@ -280,22 +280,20 @@ async function simulate({ simulator, product, scenario, pace, print, started }) 
         world.view.setUint32(out, written, true);
         return 0;
       },
-      // Only timers of the simulator itself wait here, in real time.
-      poll_oneoff: new WebAssembly.Suspending(async (subscriptions, out, _, written) => {
+      // This never waits: Go's garbage collector calls it even during a command, which cannot be suspended.
+      // Go's scheduler reads the clock afterwards, so the simulator's timers do not fire early.
+      poll_oneoff: (subscriptions, out, _, written) => {
         const user = world.view.getBigUint64(subscriptions, true);
-        asleep = true;
-        await wait(Math.min(Number(world.view.getBigUint64(subscriptions + 24, true)) / 1e6, 1000));
-        asleep = false;
         world.slice(out, 32).fill(0);
         world.view.setBigUint64(out, user, true);
         world.view.setUint32(written, 1, true);
         return 0;
-      }),
+      },
     }),
   });
   [calls, world] = [exports, new Memory(exports.memory)];
   started((text) => {
-    if (!shared || asleep) return null; // no host has started yet, or Go's scheduler waits, and must not be interrupted
+    if (!shared) return null; // no host has started yet
     const question = encoder.encode(text);
     put(question);
     return JSON.parse(decoder.decode(room(calls.command(question.length)).slice()));
