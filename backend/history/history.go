@@ -260,7 +260,9 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		}
 	case queue.KindMoveTask:
 		for _, move := range result.MovesStarted {
-			add(Moved, unknown, move.Seq, uint32(move.Number))
+			// The event needs the ID: if the message has arrived from another queue and was never received here, no earlier
+			// event has its sequence number.
+			add(Moved, move.MessageID, move.Seq, uint32(move.Number))
 		}
 	case queue.KindPurge:
 		add(Purged, unknown, 0, 0)

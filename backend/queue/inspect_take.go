@@ -319,7 +319,7 @@ func (p *partition) startTakenMove(m *takenMessage, target Target, taken *takenM
 		p.update(m.message, visible)
 	}
 	p.startMove(visible, move{number: p.lastMove + 1, target: target, taken: taken})
-	return StartedMove{Number: p.lastMove, Seq: m.seq}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
 }
 
 // finishTakenMove ends a move that a take has started. m is its message.

@@ -88,7 +88,7 @@ func (p *partition) startReplay(kept *message, chosen *Chosen) StartedMove {
 	p.put(&m)
 	taken := &takenMove{replacement: chosen.Replacement.clone()}
 	p.startMove(m, move{number: p.lastMove + 1, target: chosen.Target, taken: taken})
-	return StartedMove{Number: p.lastMove, Seq: m.seq}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
 }
 
 // finishReplay ends the move of a replayed message. It does not count as moved out, because it has left the queue

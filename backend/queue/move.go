@@ -122,7 +122,7 @@ func (p *partition) takeOrDeadLetter(r *Receive, take func() []message) (selecte
 func (p *partition) deadLetter(m message) StartedMove {
 	redrive := &p.settings.Redrive
 	p.startMove(m, move{number: p.lastMove + 1, target: redrive.Target, sourceARN: redrive.SourceARN})
-	return StartedMove{Number: p.lastMove, Seq: m.seq}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
 }
 
 // deadLetterIfExhausted moves a message to the dead-letter queue at once, if it was received too often.

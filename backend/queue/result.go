@@ -115,9 +115,12 @@ type Result struct {
 	Forfeit *Forfeit
 }
 
-// StartedMove identifies a message that was marked for a move to another queue: Number is the number of the move, and
-// Seq the message's sequence number.
-type StartedMove struct{ Number, Seq uint64 }
+// StartedMove identifies a message that was marked for a move to another queue.
+type StartedMove struct {
+	Number    uint64 // of the move
+	Seq       uint64 // of the message
+	MessageID [16]byte
+}
 
 // Sent is the outcome of one Send.
 type Sent struct {

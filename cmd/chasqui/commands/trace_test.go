@@ -86,7 +86,7 @@ func TestATraceTellsAReplayFromOtherMoves(t *testing.T) {
 			printed := d.Run("msg trace " + queue + " " + id + " -o json")
 			require.NoError(d, json.NewDecoder(strings.NewReader(printed)).Decode(&events), printed)
 			for _, e := range events {
-				if e.Queue == queue && !slices.Contains([]history.Name{"received", "deleted", "moved"}, e.Kind) {
+				if e.Queue == queue && !slices.Contains([]history.Name{"received", "deleted"}, e.Kind) {
 					kinds = append(kinds, e.Kind)
 				}
 			}
@@ -107,7 +107,8 @@ func TestATraceTellsAReplayFromOtherMoves(t *testing.T) {
 
 		require.Equal(d, []history.Name{"sent", "replay-started", "replayed", "dead-lettered", "arrived", "replay-started"},
 			eventsIn("q"))
-		require.Equal(d, []history.Name{"arrived", "replay-started", "replayed"}, eventsIn("dead"))
+		require.Equal(d, []history.Name{"arrived", "replay-started", "replayed", "moved"}, eventsIn("dead"),
+			"the redrive is shown, although the replayed message was never received")
 		require.Equal(d, []history.Name{"replayed"}, eventsIn("other"))
 	})
 }
