@@ -18,10 +18,10 @@
 // with its own encoding, and msgpack.Rest is a list that extends to the end of the body.
 //
 // Read client.go first, then wire.go (the formats), reads.go (long polls and counts) and monitor.go (the failure
-// detector). The other files have the calls of further features: leaderless queues (leaderless.go), topics
-// (admission.go), backups (backup.go, captures.go), balancing (membership.go, migration.go), resource limits
-// (shortage.go), and operators' tools (inspect.go, activity.go, consumers.go, bill.go, lost.go, probe.go). method.go
-// has their shared code.
+// detector). The other files have the calls of further features: leaderless queues (leaderless.go,
+// leaderless_zone.go), topics (admission.go), backups (backup.go, captures.go), balancing (membership.go,
+// migration.go), resource limits (shortage.go), and operators' tools (inspect.go, activity.go, consumers.go, bill.go,
+// lost.go, probe.go). method.go has their shared code.
 //
 // Package backend/partitions is one layer above, and reaches all partitions of a queue. Package backend/server is the
 // server side, and backend/queue is the state machine that executes the commands.

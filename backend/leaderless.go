@@ -20,6 +20,7 @@ const switchHostInterval = 5 * time.Second
 // backend/leaderless). It shares the connections and the failure detector of its Client.
 type leaderlessClient struct {
 	reader
+	local *localHosts
 
 	mu sync.Mutex // guards switchHostAt
 	// switchHostAt has for each slot the time from which an empty receive makes the client try another host.
@@ -28,7 +29,8 @@ type leaderlessClient struct {
 
 func newLeaderlessClient(c *Client) *leaderlessClient {
 	anyHost := func(slot uint16) *leader.Group { return &c.slot(slot).hostFinder }
-	return &leaderlessClient{reader: reader{client: c, finder: anyHost}, switchHostAt: map[uint16]time.Time{}}
+	return &leaderlessClient{reader: reader{client: c, finder: anyHost}, local: newLocalHosts(c),
+		switchHostAt: map[uint16]time.Time{}}
 }
 
 // Leaderless returns the client for the partitions of leaderless queues.
@@ -42,6 +44,18 @@ func (l *leaderlessClient) Do(ctx context.Context, call Call, slot uint16,
 	command.Session = 0
 	command.Seq = 0
 	command.LowWater = 0
+	isVisit := false
+	switch command.Kind {
+	case queue.KindSend:
+		if result, err := l.sendLocally(ctx, call, slot, command); result != nil || err != nil {
+			return result, err
+		}
+	case queue.KindReceive:
+		isVisit = l.local.isVisiting(slot)
+		if !isVisit {
+			l.returnToZone(slot)
+		}
+	}
 	response, err := l.execute(ctx, call, slot, command)
 	if err != nil {
 		return nil, err
@@ -51,8 +65,12 @@ func (l *leaderlessClient) Do(ctx context.Context, call Call, slot uint16,
 		return nil, err
 	}
 	isEmptyReceive := command.Kind == queue.KindReceive && len(result.Messages) == 0
-	if isEmptyReceive && l.shouldSwitchHost(slot) {
+	switch {
+	case isEmptyReceive && l.shouldSwitchHost(slot):
+		l.local.beginVisit(slot)
 		l.finder(slot).Forget() // drops the cached host, so that the next command goes to the next host in turn
+	case isEmptyReceive && isVisit:
+		l.local.endVisit(slot)
 	}
 	return result, nil
 }
@@ -61,10 +79,7 @@ func (l *leaderlessClient) Do(ctx context.Context, call Call, slot uint16,
 func (l *leaderlessClient) execute(ctx context.Context, call Call, slot uint16,
 	command *queue.Command) ([]byte, error) {
 	isSend := command.Kind == queue.KindSend
-	method := MethodExecute
-	if isSend && call.Admission == ToDeleted {
-		method = MethodSendToDeleted
-	}
+	method := leaderlessMethod(call, command)
 	body := call.encode(slot, command)
 	search := l.finder(slot).Search()
 	search.End = call.LeaderDeadline // when the search for a host gives up
@@ -85,6 +100,7 @@ func (l *leaderlessClient) execute(ctx context.Context, call Call, slot uint16,
 		if silentHost == "" && !errors.As(err, new(*rpc.RemoteError)) {
 			silentHost = search.Address
 		}
+		l.local.recordFailure(ctx, search.Address, err)
 		mayBeExecuted := search.Failed(err)
 		if mayBeExecuted && isSend {
 			break // another host would store the message again
@@ -97,6 +113,14 @@ func (l *leaderlessClient) execute(ctx context.Context, call Call, slot uint16,
 		}
 	}
 	return nil, outcomeError(slot, search.Unknown, search.Err())
+}
+
+// leaderlessMethod returns the RPC that executes a command.
+func leaderlessMethod(call Call, command *queue.Command) rpc.Method {
+	if command.Kind == queue.KindSend && call.Admission == ToDeleted {
+		return MethodSendToDeleted
+	}
+	return MethodExecute
 }
 
 // attempt makes one RPC. Other hosts can serve it too, so it gives up early on a silent host (monitor.go).

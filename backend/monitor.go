@@ -127,14 +127,18 @@ func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostM
 		}
 		traffic = current   // less than before if there is a new connection
 		if silentFor == 1 { // one probe for each silence
-			// The probe asks for the history of a message that does not exist. Its reply matters only as traffic.
-			probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})}
-			c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, probe, func([]byte, error) {})
+			c.probeHost(ctx, address, func([]byte, error) {}) // the reply matters only as traffic
 		}
 		if c.checkSilence(monitor, silentFor, silentBefore) {
 			return
 		}
 	}
+}
+
+// probeHost asks a host for the history of a message that does not exist, and does not wait. done must not block.
+func (c *Client) probeHost(ctx context.Context, address string, done func([]byte, error)) {
+	probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})}
+	c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, probe, done)
 }
 
 // checkSilence aborts the calls to a host if it has been silent for too long. silentFor is the current number of

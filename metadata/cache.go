@@ -148,6 +148,11 @@ func (c *Cache) SlotLeader(slot uint16) (address string, ok bool) { return c.slo
 // these addresses if no leader is known. It never waits, and the slice must not be changed.
 func (c *Cache) SlotMembers(slot uint16) []string { return c.slots.members(slot) }
 
+// SlotMembersIn is like SlotMembers, but returns only the hosts in a zone (data center).
+func (c *Cache) SlotMembersIn(slot uint16, zone string) []string {
+	return c.slots.membersIn(slot, zone)
+}
+
 // Slots returns the numbers of all slots. There are none until the topology is known. The slice must not be changed.
 func (c *Cache) Slots() []uint16 { return c.slots.allNumbers() }
 

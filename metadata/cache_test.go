@@ -407,6 +407,17 @@ func TestTopologyMerge(t *testing.T) {
 	}
 }
 
+func TestTheCacheKnowsTheZonesOfMembers(t *testing.T) {
+	var c slotCache
+	require.Empty(t, c.membersIn(0, "east"))
+	topology := topologyOf(1, "0", 1, "a", "b", "c")
+	topology.Hosts = []HostView{{Address: "a", Zone: "east"}, {Address: "b", Zone: "west"}, {Address: "c", Zone: "east"},
+		{Address: "no member", Zone: "east"}}
+	c.merge(topology, nil)
+	require.Equal(t, []string{"a", "c"}, c.membersIn(0, "east"))
+	require.Empty(t, c.membersIn(0, "north"))
+}
+
 func TestTopologyRefresh(t *testing.T) {
 	testCache(t, func(t *testing.T, c *Cache, s *fakeSource) {
 		_, ok := c.SlotLeader(0)

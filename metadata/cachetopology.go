@@ -37,7 +37,8 @@ type cachedSlot struct {
 	// version is the version of the topology that has supplied the members. Each cell counts its own versions.
 	version       uint64
 	members       []replicas.Member
-	addresses     []string // of the members
+	addresses     []string            // of the members
+	byZone        map[string][]string // the same addresses, by the zone of their host
 	leaderID      string
 	leaderAddress string
 	term          uint64 // the Raft term in which leaderID leads
@@ -74,6 +75,15 @@ func (c *slotCache) members(slot uint16) []string {
 		return nil
 	}
 	return c.slots[slot].addresses
+}
+
+func (c *slotCache) membersIn(slot uint16, zone string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if int(slot) >= len(c.slots) {
+		return nil
+	}
+	return c.slots[slot].byZone[zone]
 }
 
 func (c *slotCache) allNumbers() []uint16 {
@@ -219,6 +229,10 @@ func (c *slotCache) merge(t *Topology, cell *catalog.Cell) {
 		}
 	}
 
+	zones := make(map[string]string, len(t.Hosts)) // by address
+	for _, host := range t.Hosts {
+		zones[host.Address] = host.Zone
+	}
 	for i := range t.Slots {
 		assigned := &t.Slots[i]
 		if cell != nil && !cell.Has(assigned.Slot) {
@@ -231,7 +245,7 @@ func (c *slotCache) merge(t *Topology, cell *catalog.Cell) {
 		// A slot is listed without members if its cell has not reported to the responding host yet.
 		if version := t.versionOf(assigned.Slot); version >= known.version && len(assigned.Members) > 0 {
 			known.version = version
-			known.setMembers(assigned.Members)
+			known.setMembers(assigned.Members, zones)
 		}
 		if assigned.Leader != "" && assigned.Term >= known.term {
 			known.leaderID = assigned.Leader
@@ -241,11 +255,14 @@ func (c *slotCache) merge(t *Topology, cell *catalog.Cell) {
 	}
 }
 
-func (s *cachedSlot) setMembers(members []replicas.Member) {
+func (s *cachedSlot) setMembers(members []replicas.Member, zones map[string]string) {
 	s.members = members
 	s.addresses = make([]string, len(members)) // a new slice, because callers may have the old one
+	s.byZone = map[string][]string{}
 	for i, m := range members {
 		s.addresses[i] = m.Address
+		zone := zones[m.Address]
+		s.byZone[zone] = append(s.byZone[zone], m.Address)
 	}
 }
 

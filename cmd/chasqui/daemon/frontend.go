@@ -163,6 +163,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		return "", cli.Misconfigured("%w", err)
 	}
 	backends := backend.NewClient(p.host, p.client, cache)
+	backends.PreferZone(c.Zone, cache)
 	slots := bulkhead.NewSlots(p.host, backends, cache)
 	server, err := frontend.NewServer(p.host, cfg, client, cache, slots)
 	if err != nil {

@@ -95,6 +95,16 @@ func (g *Group) Forget() {
 	g.leader = ""
 }
 
+// Remember replaces the cached leader, so that the next attempt goes to this address.
+func (g *Group) Remember(address string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.leader != address {
+		g.leader = address
+		g.unanswered = 0
+	}
+}
+
 // ForgetHost clears the cached leader if it has this address.
 func (g *Group) ForgetHost(address string) {
 	g.mu.Lock()
@@ -277,18 +287,15 @@ func (s *Search) Failed(err error) (unknown bool) {
 		switch remote.Code {
 		case rpc.CodeNotLeader:
 			leader = s.addressOf(remote.Leader)
-		case rpc.CodeExpired, rpc.CodeUnavailable, rpc.CodeUnknownMethod: // not executed, and worth a retry
 		case rpc.CodeOverloaded:
 			s.Refused = !s.group.Patient
 		case rpc.CodeBadRequest, rpc.CodeThrottled, rpc.CodeForbidden:
 			s.Refused = true
-		default: // no other code guarantees that the request was not executed
-			unknown = true
 		}
 	} else {
 		s.unresponsive = s.Address
-		unknown = !errors.Is(err, rpc.ErrNotSent)
 	}
+	unknown = MayBeExecuted(err)
 	if unknown {
 		s.Unknown = true
 	}
@@ -301,6 +308,21 @@ func (s *Search) Failed(err error) (unknown bool) {
 		s.replaceLeader(leader)
 	}
 	return unknown
+}
+
+// MayBeExecuted reports whether a call that has failed with err, an error of package rpc, may have been executed.
+func MayBeExecuted(err error) bool {
+	var remote *rpc.RemoteError
+	if !errors.As(err, &remote) {
+		return !errors.Is(err, rpc.ErrNotSent)
+	}
+	switch remote.Code {
+	case rpc.CodeNotLeader, rpc.CodeExpired, rpc.CodeUnavailable, rpc.CodeUnknownMethod, rpc.CodeOverloaded,
+		rpc.CodeBadRequest, rpc.CodeThrottled, rpc.CodeForbidden:
+		return false
+	default: // no other code guarantees that the request was not executed
+		return true
+	}
 }
 
 // callerGaveUp reports whether the caller has cancelled the request, or its deadline has passed. It also reads the
