@@ -81,7 +81,8 @@ func record(program *wasi.Program, n int, said func(title string)) (map[string][
 	found, done := map[string][]Block{}, false
 	s := &scenario.Scenario{
 		Seed: 1, FaultyPhase: patience, Recovery: time.Minute,
-		Network: scenario.Network{Near: 80 * time.Microsecond, Far: 400 * time.Microsecond, Jitter: 40 * time.Microsecond},
+		// The steps of DESIGN.md are those of a LAN. Across a longer round trip, leaders would pipeline their appends.
+		Network: scenario.Network{Near: 20 * time.Microsecond, Far: 20 * time.Microsecond, Jitter: 20 * time.Microsecond},
 		Topology: scenario.Topology{
 			Balancers: 1, Frontends: 1, Metadata: 1, Backends: 3, Clients: 1, Consoles: 1, Zones: 3, Slots: 1,
 			SegmentBytes: 1 << 20, Protected: true,
@@ -239,6 +240,45 @@ func (t *tally) because() bool {
 // say.
 func (t *tally) beside() bool { return t.with <= 4*rounds && t.with-t.without < rounds }
 
+// addCallers attributes to a situation the calls that led to what it caused. Counting misses a caller that also runs in
+// the background all the time, such as the function that sends both entries and heartbeats.
+func addCallers(blocks []Block) {
+	var caused []Block
+	undecided := map[string][]*Block{} // by "file:line"
+	for i, b := range blocks {
+		switch b.Ran {
+		case because:
+			caused = append(caused, b)
+		case inAllRounds:
+			for line := b.From[0]; line <= b.To[0]; line++ {
+				place := fmt.Sprintf("%s:%d", b.File, line)
+				undecided[place] = append(undecided[place], &blocks[i])
+			}
+		}
+	}
+	for _, callee := range caused {
+		for _, w := range callee.Ways {
+			for depth := 1; depth < len(w.Stack); depth++ {
+				for _, caller := range undecided[w.Stack[depth]] {
+					caller.attribute(way{w.Role, w.Stack[depth:]}, callee.At)
+				}
+			}
+		}
+	}
+}
+
+// attribute notes that the situation has reached a block in some way, no later than at.
+func (b *Block) attribute(w way, at time.Duration) {
+	b.Ran = because
+	b.At = min(b.At, at)
+	isKnown := slices.ContainsFunc(b.Ways, func(known way) bool {
+		return known.Role == w.Role && slices.Equal(known.Stack, w.Stack)
+	})
+	if !isKnown {
+		b.Ways = append(b.Ways, w)
+	}
+}
+
 // compare returns what ran in some seconds, and says what did not run in others.
 func compare(r *recording, with, without []int64) []Block {
 	type place struct {
@@ -289,10 +329,13 @@ func compare(r *recording, with, without []int64) []Block {
 	}
 	var list []Block
 	for _, b := range blocks {
+		list = append(list, *b)
+	}
+	addCallers(list)
+	for _, b := range list {
 		slices.SortFunc(b.Ways, func(a, b way) int {
 			return cmp.Or(cmp.Compare(a.Role, b.Role), slices.Compare(a.Stack, b.Stack))
 		})
-		list = append(list, *b)
 	}
 	slices.SortFunc(list, func(a, b Block) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), slices.Compare(a.From[:], b.From[:]), slices.Compare(a.To[:], b.To[:]))

@@ -183,3 +183,27 @@ func TestWhatTakesTwoSecondsIsOneRound(t *testing.T) {
 	require.Len(t, r.hits[7], 2)
 	require.Equal(t, time.Second+time.Millisecond, r.hits[7][1].after)
 }
+
+// A function that sends heartbeats all the time belongs to a situation if the situation has made it call something.
+func TestTheCallerOfWhatASituationCausedBelongsToIt(t *testing.T) {
+	block := func(from, to int) recorder.Block {
+		return recorder.Block{File: "a.go", From: [2]int{from}, To: [2]int{to}}
+	}
+	caller, other, callee := block(10, 12), block(13, 14), block(20, 21)
+	r := &recording{hits: map[int64][]hit{}}
+	var with, without []int64
+	for round := range int64(rounds) {
+		background := []hit{
+			{Way: &recorder.Way{Block: caller, Stack: []string{"a.go:10"}}, role: "backend", count: 50},
+			{Way: &recorder.Way{Block: other, Stack: []string{"a.go:13"}}, role: "backend", count: 50},
+		}
+		caused := hit{&recorder.Way{Block: callee, Stack: []string{"a.go:20", "a.go:11"}}, "backend", 1, time.Millisecond}
+		with = append(with, 10+round)
+		without = append(without, 20+round)
+		r.hits[10+round] = append([]hit{caused}, background...)
+		r.hits[20+round] = background
+	}
+	blocks := compare(r, with, without)
+	require.Equal(t, Block{caller, because, time.Millisecond, []way{{"backend", []string{"a.go:11"}}}}, blocks[0])
+	require.Equal(t, inAllRounds, blocks[1].Ran)
+}
