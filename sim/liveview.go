@@ -62,6 +62,8 @@ type QueueView struct {
 	// Replication is the queue's attribute ChasquiReplication. NeedsLeader says that only "leader" is possible.
 	Replication string
 	NeedsLeader bool
+	// DeadLetters says that another queue moves messages to this one. They count for the queue to which they were sent.
+	DeadLetters bool
 	// Sent counts the acknowledged messages. Each of them is either Received or Waiting. Repeated counts those that were
 	// delivered more than once, whether the queue has redelivered one copy or a retry has stored a second one.
 	Sent, Received, Waiting, Repeated int
@@ -195,6 +197,7 @@ func queueViews(all []workload.Queue, history []linearizability.Operation, now t
 	views := make([]QueueView, len(all))
 	for i, q := range all {
 		views[i] = QueueView{Name: q.Name, Replication: replicationOf(&q), NeedsLeader: q.FIFO() || q.Delivery != ""}
+		views[i].DeadLetters = slices.ContainsFunc(all, func(from workload.Queue) bool { return from.DeadLetter == q.Name })
 		queues[q.Name] = &views[i]
 	}
 	for _, j := range measure.Journeys(history) {

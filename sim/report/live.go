@@ -17,7 +17,7 @@ func Tell(m *outcome.Moment) (what, means string) {
 	case "leads": // HOST leads GROUP in term N
 		return words[0] + " now leads " + words[2] + ".", "A majority has elected it, in term " + words[5] + "."
 	case "follows":
-		return m.Text + ".", "It has seen a higher term, or no longer reaches a majority."
+		return m.Text + ".", "It has handed over, has seen a higher term, or no longer reaches a majority."
 	case "vip":
 		return m.Text + ".", "The virtual IP is the address that clients use."
 	case "boot":

@@ -118,12 +118,12 @@ var faultRows = []faultRow{
 		draw: func(d *drawer, f *Fault) { d.sides(f); f.Arg = 600 + int64(d.exponential(800)) }},
 
 	{kind: Kill, term: "crash", traits: endsPrograms, about: "a process is killed and started again",
-		story: FaultStory{"The process on %s is killed.", "It restarts at once, and recovers from its disk.", ""},
+		story: FaultStory{"The process on %s is killed.", "It restarts after a second, and recovers from its disk.", ""},
 		draw:  func(d *drawer, f *Fault) { f.On = d.target() }},
 
 	{kind: KillAtCall, term: "crash", traits: endsPrograms, about: "a process is killed at its Arg-th system call",
 		story: FaultStory{"The process on %s is killed in the middle of its work.",
-			"It restarts at once, and recovers from its disk.", ""},
+			"It restarts after a second, and recovers from its disk.", ""},
 		draw: func(d *drawer, f *Fault) { f.On, f.Arg = d.target(), d.calls() }},
 
 	// By chance some of what was not synced survives. With an Arg nothing does.
@@ -297,7 +297,7 @@ var faultRows = []faultRow{
 		story: FaultStory{"The disk of %s ignores fsync.", "It reports that data is durable, but has not stored it.", ""}},
 
 	{kind: WallJump, term: "clock skew", about: "the wall clock jumps by Arg milliseconds",
-		story: FaultStory{"The clock of %s jumps.", "The hosts no longer agree on the time.", ""},
+		story: FaultStory{"The clock of %s jumps.", "Timeouts that rely on this clock alone would be wrong.", ""},
 		draw: func(d *drawer, f *Fault) {
 			f.On, f.Arg = d.target(), int64(d.exponential(800))-800
 			if d.random.Float64() < leapChance { // a wild clock, as after a bad answer of a time server

@@ -37,8 +37,8 @@ function numbers() {
   const queues = run.seen?.Queues ?? [];
   if (!queues.length) return '';
   const columns = run.verdict ? COUNTS.toSpliced(COUNTS.indexOf(WAITING), 1, ...FATES) : [...COUNTS, SLOWEST];
-  const kind = ({ Name, Replication }) => html`${Name}
-    <span class="soft">${REPLICATION[Replication]}</span>`;
+  const kind = ({ Name, Replication, DeadLetters }) => html`${Name}
+    <span class="soft">${DeadLetters ? 'dead letters count for their source' : REPLICATION[Replication]}</span>`;
   if ($('numbers').clientWidth < NARROW * scale()) {
     return html`<table class="tall">
       <thead><tr><td></td>${queues.map((queue) => html`<th scope="col">${kind(queue)}</th>`)}</tr></thead>
