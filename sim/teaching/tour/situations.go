@@ -38,10 +38,9 @@ var Situations = []Situation{
 		"The message was received as often as its queue allows. The next receive moves it to the dead-letter " +
 		"queue."},
 	{"slow", "Send while a follower is slow", "The leader and the other follower are a majority."},
-	{"full", "Send while the leader's disk is full", "[`Server.checkCapacity`](backend/server/capacity.go) rejects the " +
+	{"full", "Send while the disks are full", "[`Server.checkCapacity`](backend/server/capacity.go) rejects the " +
 		"send on the leader, and the response says that nothing was stored. Receives and deletes continue. " +
-		"[`Replica.handOverForFullDisk`](node/replication/disk_quorum.go) transfers the leadership to a host with " +
-		"free space."},
+		"If only the leader's disk is full, it transfers the leadership to a host with free space."},
 	{"election", "Send while the leader dies", ""},
 }
 
@@ -130,9 +129,20 @@ func inOrder(steps ...func(int) error) func(int) error {
 const (
 	// pause is between two steps that should not run at once.
 	pause = 300 * time.Millisecond
-	// fullFor is how long a disk is full.
-	fullFor = 4 * time.Second
+	// fullFor is how long disks are full. It outlasts a round.
+	fullFor = 10 * time.Second
 )
+
+// fillDisks fills the disks of all backend hosts, and waits until the leader rejects sends.
+func (u *user) fillDisks(n int) error {
+	u.Break(scenario.Fault{Kind: scenario.FullDisk, For: fullFor, On: []string{"backend-1", "backend-2", "backend-3"}})
+	for deadline := u.Now() + fullFor; u.Now() < deadline; u.Sleep(pause) {
+		if u.send("plain")(n) != nil {
+			return nil
+		}
+	}
+	return errors.New("full disks still accept sends")
+}
 
 // situations makes the queues and a user, and returns what happens in each of Situations.
 func situations(g *sim.Guest) ([]situation, error) {
@@ -219,10 +229,12 @@ func situations(g *sim.Guest) ([]situation, error) {
 		"slow": {do: inOrder(
 			breaks(scenario.Fault{Kind: scenario.SlowDisk, Arg: 100, For: time.Second}, true), u.send("plain"),
 		)},
-		"full": {do: inOrder(breaks(scenario.Fault{Kind: scenario.FullDisk, For: fullFor}, false), func(n int) error {
-			_ = u.send("plain")(n) // it is refused, unless another host leads soon enough
+		"full": {before: u.fillDisks, rest: fullFor, do: func(n int) error {
+			if u.send("plain")(n) == nil {
+				return errors.New("the send was not rejected")
+			}
 			return nil
-		}), rest: 2 * fullFor},
+		}},
 		"election": {
 			do: inOrder(breaks(scenario.Fault{Kind: scenario.Kill}, false), u.send("plain")), rest: 10 * time.Second,
 			lasts: 2, // the first election may have no winner
