@@ -332,3 +332,21 @@ func TestARepeatedAttemptWithARetryDelay(t *testing.T) {
 		{name: "within the timeout of the repeat", options: options, history: history(1800, 3100), broken: early},
 	})
 }
+
+// A forfeit explains one receive that no client saw, from its beginning on, whatever is unknown later.
+func TestAForfeitCostsOneAttempt(t *testing.T) {
+	const ms = int64(time.Millisecond)
+	forfeit := Options{Forfeits: []Span{{From: 100 * ms, To: 200 * ms}}}
+	history := func(at int64, count int) []Operation {
+		return []Operation{
+			send(plain, 0, 5, "a", ""), receive(plain, at, at+10, got("a", count, "")),
+			with(receive(plain, 90_000, 90_010), unknown), with(receive(plain, 91_000, 91_010), unknown),
+		}
+	}
+	runScripts(t, []script{
+		{name: "after a forfeit", options: forfeit, history: history(40_000, 2)},
+		{name: "without a forfeit", history: history(40_000, 2), broken: []Rule{ReceiveCount}},
+		{name: "before the forfeit", options: forfeit, history: history(50, 2), broken: []Rule{ReceiveCount}},
+		{name: "two attempts", options: forfeit, history: history(40_000, 3), broken: []Rule{ReceiveCount}},
+	})
+}

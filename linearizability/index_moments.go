@@ -93,16 +93,17 @@ func prefixLen[E any](list []E, condition func(E) bool) int {
 	return sort.Search(len(list), func(i int) bool { return !condition(list[i]) })
 }
 
-// counter tells how many events happened up to a given moment. Add all events in order of time, call seal once, and
-// only then query it.
+// counter tells how many events happened up to a given moment. Add all events, call seal once, and only then query
+// it.
 type counter struct {
 	moments []int64
 	sums    []int // the number of events at each moment; after seal, the running total
 }
 
 func (n *counter) add(moment int64, events int) {
-	n.moments = append(n.moments, moment)
-	n.sums = append(n.sums, events)
+	at := prefixLen(n.moments, func(earlier int64) bool { return earlier <= moment }) // nearly always the end
+	n.moments = slices.Insert(n.moments, at, moment)
+	n.sums = slices.Insert(n.sums, at, events)
 }
 
 // seal turns the counts into running totals.
