@@ -18,6 +18,11 @@ func (l *loss) loseCatalog() {
 	l.fillQueues(1 + l.random.IntN(2))
 	hosts := l.Cluster.Present(scenario.RoleMetadata)
 	l.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	// An earlier fault may have damaged a disk in a way that shows only at the next start. Such a host cannot be the only
+	// survivor.
+	if intact := slices.IndexFunc(hosts, isIntact); intact >= 0 && !isIntact(hosts[2]) {
+		hosts[2], hosts[intact] = hosts[intact], hosts[2]
+	}
 	kept := l.awaitCatalog(hosts[2])
 	goOn := l.loseUnderLoad(nil, func() {
 		l.inflict("is stopped", hosts[2:], func(m *cluster.Member) {
@@ -47,6 +52,8 @@ func (l *loss) loseCatalog() {
 		l.waits = "a status that says " + rewound.Code
 	}
 }
+
+func isIntact(m *cluster.Member) bool { return m.Harm != cluster.Damaged }
 
 // awaitCatalog waits until a metadata host has all entries that the catalog has now, and returns the last one's index.
 func (l *loss) awaitCatalog(m *cluster.Member) (index uint64) {
