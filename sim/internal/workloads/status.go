@@ -173,6 +173,10 @@ func (w *Status) staleFinding(findings []cluster.Finding) string {
 		if f.Code == "alone-outdated" && slices.Contains(w.Scenario.Kinds(), scenario.Growth) {
 			continue // the first machine does keep --alone
 		}
+		hadShortage := w.Injected[scenario.FullDisk] > 0 || w.Scenario.Topology.MaxMemory > 0
+		if f.Code == "kept-erased" && hadShortage {
+			continue // it reports a loss, and stays for an hour
+		}
 		ofAdminTask := strings.Contains(f.Subject, taskMark) || strings.Contains(f.Subject, taskAccount)
 		if felt && f.Subject != "move task" && !ofAdminTask && !w.provoked(f) && (w.Key == nil || !w.isOfDisabledKey(f)) {
 			return fmt.Sprintf("the status still says %s %s: %s", f.Code, f.Subject, f.Text)
