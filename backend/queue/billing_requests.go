@@ -97,7 +97,7 @@ func (s *State) flushRequestCounts(hour int64) {
 	for _, count := range sortedRequestCounts(s.requestCounts) {
 		s.writeUsage(hour, func(w *msgpack.Writer) { w.Value(&count) })
 	}
-	clear(s.requestCounts)
+	s.requestCounts = map[RequestCount]uint64{} // a cleared map would keep its size
 }
 
 // sortedRequestCounts converts a map like State.requestCounts into a sorted list, with Requests filled in.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"runtime"
 	"testing"
+	"unsafe"
 
 	"github.com/stretchr/testify/require"
 )
@@ -136,4 +137,10 @@ func TestAnIdlePartitionTakesLittleMemory(t *testing.T) {
 	require.Equal(t, 1, s.Totals().Longest)
 	require.Less(t, (heapBytes()-before)/queues, int64(5000))
 	runtime.KeepAlive(s)
+}
+
+// Go rounds an object and its header up to a size class, so one more field can cost 128 bytes for each queue.
+func TestAPartitionFitsItsSizeClass(t *testing.T) {
+	const sizeClass, headerBytes = 1408, 8
+	require.LessOrEqual(t, int(unsafe.Sizeof(partition{})), sizeClass-headerBytes)
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unique"
 
 	"chasqui/frontend/auth"
 	"chasqui/metadata/catalog"
@@ -26,7 +27,7 @@ const (
 	Interval = 10 * time.Second
 	// RefreshInterval is the time between two reports of an entry without news. An unused entry is dropped after it.
 	RefreshInterval = 5 * time.Minute
-	// entriesMax bounds the entries with details, some 20 MiB. Beyond it, each key gets one for catalog.UnlistedRequests.
+	// entriesMax bounds the entries with details, some 10 MiB. Beyond it, each key gets one for catalog.UnlistedRequests.
 	entriesMax = 50_000
 	// reportTimeout bounds one report, and lastReportTimeout all reports of a frontend that stops.
 	reportTimeout     = 5 * time.Second
@@ -70,14 +71,20 @@ type Table struct {
 
 // entryID is catalog.KeyUseID in a form that a request can compute without an allocation.
 type entryID struct {
+	client   unique.Handle[client]
+	resource string
+}
+
+// client is what the entries of one application have in common. It may use thousands of queues, so they share it.
+type client struct {
 	// owner and key are the account and the name of a role, or "" and the ID of an access key.
-	owner, key                 string
-	service, account, resource string
-	from                       netip.Addr
+	owner, key       string
+	service, account string
+	from             netip.Addr
 }
 
 type entry struct {
-	principal       auth.Principal // of the latest request
+	principal       unique.Handle[auth.Principal] // of the latest request
 	actions         []string
 	firstMs, lastMs int64
 	// requests counts the requests, and reported those that the catalog knows. hasNews says that it lacks an action.
@@ -94,11 +101,12 @@ func New(host node.Host, to Catalog, keys Keys, level func() int) *Table {
 
 // Add notes a request.
 func (t *Table) Add(r *Request) {
-	id := entryID{key: r.Principal.KeyID(), service: r.Service, account: r.Account, resource: r.Resource, from: r.From}
+	c := client{key: r.Principal.KeyID(), service: r.Service, account: r.Account, from: r.From}
 	if r.Principal.Session() != nil { // each session has another key
-		id.owner = r.Principal.Account()
-		id.key = r.Principal.User()
+		c.owner = r.Principal.Account()
+		c.key = r.Principal.User()
 	}
+	id := entryID{client: unique.Make(c), resource: r.Resource}
 	action := r.Action
 	nowMs := t.host.Clock.Now().UnixMilli()
 
@@ -106,7 +114,7 @@ func (t *Table) Add(r *Request) {
 	defer t.mu.Unlock()
 	e := t.entries[id]
 	if e == nil && len(t.entries) >= entriesMax {
-		id = entryID{owner: id.owner, key: id.key}
+		id = entryID{client: unique.Make(client{owner: c.owner, key: c.key})}
 		action = catalog.UnlistedRequests
 		e = t.entries[id]
 	}
@@ -117,16 +125,16 @@ func (t *Table) Add(r *Request) {
 		e.actions = append(e.actions, action)
 		e.hasNews = true
 	}
-	e.principal = r.Principal
+	if e.requests == 0 || e.principal.Value() != r.Principal {
+		e.principal = unique.Make(r.Principal)
+	}
 	e.lastMs = max(e.lastMs, nowMs)
 	e.requests++
 }
 
 // addEntry adds an entry without requests. The caller holds t.mu.
 func (t *Table) addEntry(id entryID, nowMs int64) *entry {
-	// The texts are parts of a request, which must not stay in memory as long.
-	id.key = strings.Clone(id.key)
-	id.account = strings.Clone(id.account)
+	// The text is a part of a request, which must not stay in memory as long. unique.Make has copied the other texts.
 	id.resource = strings.Clone(id.resource)
 	e := &entry{firstMs: nowMs}
 	t.entries[id] = e
@@ -150,7 +158,7 @@ func (t *Table) reportPeriodically(ctx context.Context) {
 // isDue reports whether an entry with unreported requests is reported now.
 func (t *Table) isDue(e *entry) bool {
 	return e.hasNews || node.Since(t.host.Clock, e.reportedAt) >= RefreshInterval ||
-		t.keys.CheckKeyValid(e.principal) != nil // an operator may be investigating it
+		t.keys.CheckKeyValid(e.principal.Value()) != nil // an operator may be investigating it
 }
 
 // pending is a copy of an entry that is being reported.
@@ -196,12 +204,13 @@ func (t *Table) unreported() (all []*pending) {
 }
 
 func (id *entryID) stored() catalog.KeyUseID {
-	stored := catalog.KeyUseID{Key: id.key, Service: id.service, Account: id.account, Resource: id.resource}
-	if id.owner != "" {
-		stored.Key = catalog.SessionsKey(id.owner, id.key)
+	c := id.client.Value()
+	stored := catalog.KeyUseID{Key: c.key, Service: c.service, Account: c.account, Resource: id.resource}
+	if c.owner != "" {
+		stored.Key = catalog.SessionsKey(c.owner, c.key)
 	}
-	if id.from.IsValid() {
-		stored.Address = id.from.String()
+	if c.from.IsValid() {
+		stored.Address = c.from.String()
 	}
 	return stored
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -133,6 +134,22 @@ func TestAKnownUseAllocatesNothing(t *testing.T) {
 	withTable(t, func(t *testing.T, table *Table, _ *cluster) {
 		request := requestTo("orders", "SendMessage")
 		require.Zero(t, testing.AllocsPerRun(100, func() { table.Add(request) }))
+	})
+}
+
+func TestAnEntryTakesLittleMemory(t *testing.T) {
+	heapBytes := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	withTable(t, func(t *testing.T, table *Table, _ *cluster) {
+		before := heapBytes()
+		for i := range entriesMax {
+			table.Add(requestTo(fmt.Sprint("queue-", i), "SendMessage"))
+		}
+		require.Less(t, (heapBytes()-before)/entriesMax, int64(220))
 	})
 }
 
