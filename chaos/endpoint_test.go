@@ -65,7 +65,7 @@ func TestClientsOfOneEndpointSurviveAMachine(t *testing.T) {
 	m.start(hung)
 	m.untilReady(hung)
 	eventually(t, "HAProxy uses the machine again", func() bool {
-		return strings.Contains(proxy.Output(), "chasqui/a is UP")
+		return strings.Contains(proxy.Output(), "/a is UP")
 	})
 	done(t, m.c, "", "host", "may-stop", killed, "--wait=1m", "--data", m.Data(hung))
 	sendAcross(func() { m.end(killed, syscall.SIGKILL) })
