@@ -44,6 +44,8 @@ const (
 	withWaitingSplit
 	// withGap has the partitions with a gap in their retention (expiry_gap.go).
 	withGap
+	// withReservation has the partitions with a reservation (reserve.go).
+	withReservation
 
 	worklistCount
 )
@@ -255,6 +257,9 @@ func (s *State) summaryOf(p *partition) summary {
 	if p.gap != (timeGap{}) {
 		keys[withGap] = 0
 	}
+	if p.reservation != nil {
+		keys[withReservation] = 0
+	}
 	return next
 }
 
@@ -295,6 +300,9 @@ func (s *State) DueExpiries(nowMs int64) []PartitionID { return s.listedIDs(byEx
 
 // LockedWindows returns the partitions for which LockedWindow returns messages, in order.
 func (s *State) LockedWindows() []PartitionID { return s.listedIDs(withLockedWindow, 0) }
+
+// ReservedPartitions returns the partitions that have a reservation, in order.
+func (s *State) ReservedPartitions() []PartitionID { return s.listedIDs(withReservation, 0) }
 
 // PartitionsWithResident returns the partitions with at least so many resident messages, the longest first.
 func (s *State) PartitionsWithResident(messages int) []PartitionID {

@@ -173,8 +173,10 @@ func (s *Server) reply(call *rpc.Call, target *slot.Slot, request *backend.Execu
 	if request.Limit != nil {
 		s.rateLimits.recordResult(request, result, s.host.Clock.Now())
 	}
-	if result.Forfeit != nil && len(result.Forfeit.Seqs) > 0 {
-		s.logForfeit(target, request, result.Forfeit)
+	if result.Forfeit != nil {
+		if command, err := request.Decode(); err == nil { // always: the state machine has decoded it
+			target.LogForfeit(command.Partition, result.Forfeit)
+		}
 	}
 	if bytes := slot.EvictedBytes(result); bytes > 0 { // some received messages have their bodies only on disk
 		s.replyWithBodies(call, target, result, bytes)
@@ -251,17 +253,6 @@ func (s *Server) logCommand(slot *slot.Slot, request *backend.Execute, began tim
 		attributes = append(attributes, "error", err)
 	}
 	s.host.Log.Log(s.host.Tasks.Context(), level, "command", attributes...)
-}
-
-// logForfeit tells operators why some messages arrive late after a failover, and with a receive count of 2.
-func (s *Server) logForfeit(slot *slot.Slot, request *backend.Execute, forfeit *queue.Forfeit) {
-	command, err := request.Decode()
-	if err != nil { // never: the state machine has decoded it
-		return
-	}
-	account, name := slot.QueueOf(command.Partition)
-	s.host.Log.Info("messages that the previous leader had reserved count as received", "account", account,
-		"queue", name, "messages", len(forfeit.Seqs), "visible_at", time.UnixMilli(forfeit.VisibleAtMs).UTC())
 }
 
 // authorize returns an error if the peer's role forbids the command, or if the command may be forged. A false kind

@@ -100,6 +100,8 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 	case queue.KindOpenGap:
 		s.waits.markAllDirty()
 		signal(s.expiryWake)
+	case queue.KindReserve:
+		signal(s.reservations.wake)
 	case queue.KindMigrate:
 		s.afterMigrationStep()
 	case queue.KindImport:
@@ -176,6 +178,7 @@ func (m *machine) Restore(r io.Reader) error {
 	s.markInstalled() // for the prefetch that has copied this snapshot's segments (spill_install.go)
 	signal(s.migrantsWake)
 	signal(s.schedulesWake)
+	signal(s.reservations.wake)
 	return nil
 }
 

@@ -255,15 +255,25 @@ func (s *Slot) revoke(id queue.PartitionID, done *completions) {
 		return
 	}
 	delete(s.reservations.held, id)
-	command := queue.Command{Partition: id, Kind: queue.KindReserve, Reserve: r.cursor.Release()}
-	s.reservations.releasing++
-	// If the release fails, the next receive forfeits the reservation. That is safe, so the error needs no handling.
-	ended := func(any, error) { s.withReservations(func(*completions) { s.reservations.releasing-- }) }
-	s.enqueue(replication.Operation{Data: command.Encode(), Done: ended, MayOvertake: true, Unawaited: true}, done)
+	s.proposeRelease(id, &r.cursor, done)
 	for _, receive := range r.waiting {
 		s.enqueue(receive.operation, done)
 	}
 	r.waiting = nil
+}
+
+// proposeRelease proposes the end of the cursor's reservation. The caller holds mu.
+func (s *Slot) proposeRelease(id queue.PartitionID, cursor *queue.Cursor, done *completions) {
+	command := queue.Command{Partition: id, Kind: queue.KindReserve, Reserve: cursor.Release()}
+	s.reservations.releasing++
+	// If the release fails, the reservation is forfeited later. That is safe, so the error needs no handling.
+	ended := func(applied any, _ error) {
+		s.withReservations(func(*completions) { s.reservations.releasing-- })
+		if result, ok := applied.(*queue.Result); ok && result.Forfeit != nil {
+			s.LogForfeit(id, result.Forfeit)
+		}
+	}
+	s.enqueue(replication.Operation{Data: command.Encode(), Done: ended, MayOvertake: true, Unawaited: true}, done)
 }
 
 // intercept proposes a command. If the command would forfeit a reservation, it proposes the release first.
@@ -325,8 +335,8 @@ func (s *Slot) releaseAll() bool {
 	return releasing > 0
 }
 
-// releaseIdle releases each reservation whose lease has ended, so that a later failover does not forfeit it. It sleeps
-// while there are no reservations, and returns when ctx ends.
+// releaseIdle releases each reservation whose lease has ended, so that a later failover does not forfeit it, and
+// forfeits the abandoned ones. It sleeps while there are no reservations, and returns when ctx ends.
 func (s *Slot) releaseIdle(ctx context.Context) {
 	isIdle := func(r *reservation) bool { return !r.renewing && !s.hasLease(r) }
 	for {
@@ -336,11 +346,42 @@ func (s *Slot) releaseIdle(ctx context.Context) {
 			return
 		}
 		for node.Wait(ctx, s.host.Clock, leaseTime/2) == nil {
-			if remaining, _ := s.releaseWhere(isIdle); remaining == 0 {
+			held, _ := s.releaseWhere(isIdle)
+			if reserved := s.forfeitAbandoned(); held == 0 && reserved == 0 {
 				break
 			}
 		}
 	}
+}
+
+// forfeitAbandoned forfeits the reservations that this leader does not hold, usually those of its predecessor. The next
+// receive would do that too, but until then the queue would count messages as visible that nobody can receive. It
+// returns how many partitions have a reservation. A follower does nothing else, but may become the leader.
+func (s *Slot) forfeitAbandoned() (reserved int) {
+	s.withReservations(func(done *completions) {
+		ids := s.state.ReservedPartitions()
+		reserved = len(ids)
+		if !s.replica.HasTakenOver() || s.reservations.releasing > 0 {
+			return
+		}
+		for _, id := range ids {
+			if s.reservations.held[id] == nil {
+				stranger := queue.NewCursor(s.host.Random.Uint64()) // its release contradicts any reservation
+				s.proposeRelease(id, &stranger, done)
+			}
+		}
+	})
+	return reserved
+}
+
+// LogForfeit tells operators why some messages arrive late after a failover, and with a receive count of 2.
+func (s *Slot) LogForfeit(id queue.PartitionID, forfeit *queue.Forfeit) {
+	if len(forfeit.Seqs) == 0 {
+		return
+	}
+	account, name := s.QueueOf(id)
+	s.host.Log.Info("messages that the previous leader had reserved count as received", "account", account,
+		"queue", name, "messages", len(forfeit.Seqs), "visible_at", time.UnixMilli(forfeit.VisibleAtMs).UTC())
 }
 
 // unappliedClaims returns how many of a partition's visible messages have already been delivered. The caller holds mu.

@@ -116,6 +116,19 @@ func TestAReleasedReservationCostsNoAttempt(t *testing.T) {
 	}
 }
 
+func TestAnAbandonedReservationIsForfeitedWithoutAReceive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := startBusy(t)
+		q.withReservations(func(*completions) { clear(q.reservations.held) }) // a new leader holds none
+		time.Sleep(leaseTime)
+		synctest.Wait()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		require.Empty(t, q.state.ReservedPartitions())
+		require.Zero(t, q.state.ReceivableInMemory(partition, q.replica.NowMs()))
+	})
+}
+
 func TestAPurgeEndsAReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := startBusy(t)
