@@ -2,6 +2,7 @@ package playground
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -285,4 +286,43 @@ func TestReadersSeeFirstWhatTheyNeedFirst(t *testing.T) {
 	lesson, err := lessons.Number(1)
 	require.NoError(t, err)
 	require.NotContains(t, see(lessons.Folder(1)+"/"+lessons.IndexFile, "document.body.innerText"), lesson.Mistake)
+}
+
+// stillCluster replaces the simulator with three hosts that never change. The command "end" leads to a verdict.
+const stillCluster = `
+	start = async () => {
+		const Hosts = [1, 2, 3].map((n) => ({ Name: 'backend-' + n, Role: 'backend', Zone: n - 1, Running: true }));
+		const Message = { Copies: { 'backend-1': 2, 'backend-2': 1 } };
+		const seen = { Hosts, Message, Queues: [], Traffic: {}, Distance: 0, Open: true };
+		const Queues = { '': { Table: [[]] } };
+		const verdict = { Seen: seen, Queues, Held: true, Headline: 'Every guarantee held', Text: run.text };
+		run.ask = (command) => {
+			if (command.startsWith('fault')) Hosts[1].Faults = [{ Kind: 'power', Number: 0 }];
+			if (command === 'end') setTimeout(() => seeVerdict(verdict));
+			return { seen, number: 0, periods: { orders: { Slowest: 0 }, sensors: {} } };
+		};
+		run.seen = seen;
+		run.phase = 'running';
+		setInterval(draw, LOOK);
+	};
+	globalThis.draw = draw;
+	main();`
+
+// openStillCluster opens the whole page, with stillCluster as its simulator.
+func openStillCluster(t *testing.T) *tab {
+	t.Helper()
+	ctx, dir := nodetest.Browser(t), t.TempDir()
+	page := strings.Replace(fill("", ""), "\nmain();", stillCluster, 1)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, IndexFile), []byte(page), 0o644))
+	p := &tab{t, &site{url: "file://" + filepath.ToSlash(dir) + "/"}, ctx}
+	p.open(IndexFile)
+	return p
+}
+
+// People who use voice control say the text that they see on a button, so its accessible name must contain that text.
+func TestAHostIsNamedByItsVisibleText(t *testing.T) {
+	p := openStillCluster(t)
+	p.breakHost("backend-2", "Switch off")
+	require.Contains(t, p.ask("document.querySelector('.host.lit').textContent"), "in memory")
+	require.Empty(t, p.ask("document.querySelector('.host.lit').ariaLabel ?? ''"))
 }

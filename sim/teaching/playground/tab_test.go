@@ -143,7 +143,8 @@ const (
 // breakHost chooses a host in the diagram, and clicks one of its buttons.
 func (p *tab) breakHost(host, button string) {
 	p.Helper()
-	p.do("document.querySelector('[aria-label^=" + host + "]').dispatchEvent(new MouseEvent('click'))")
+	const name = "[...document.querySelectorAll('.host .name')].find((name) => name.textContent === %q)"
+	p.do(fmt.Sprintf(name, host) + ".parentElement.dispatchEvent(new MouseEvent('click'))")
 	p.click(button)
 }
 

@@ -51,6 +51,7 @@ function draw() {
   if (!run.seen) return;
   const width = Math.max(300, $('picture').clientWidth / scale());
   render($('picture'), run.verdict?.Pictures ? happened(width) : picture(width));
+  nameHostsByTheirText();
   render($('controls'), run.verdict ? scenario() : controls());
   render($('numbers'), numbers());
   render($('results'), results());
