@@ -155,6 +155,7 @@ func withoutCluster[T any](t *testing.T, body string) T {
 		const panel = document.createElement('div'), $ = () => panel, restarts = [];
 		const draw = () => render(panel, experiments());
 		const restart = ({ experiment }) => restarts.push(experiment);
+		const ownAddress = () => '', setAddress = () => {};
 		const OWN_SCENARIO = '', Faults = [];
 		const Hosts = [1, 2, 3].map((n) => ({ Name: 'backend-' + n, Role: 'backend', Faults }));
 		Object.assign(run, { phase: 'running', seen: { Hosts, Queues: [] }, ask: () => ({ number: 0 }) });
@@ -325,4 +326,42 @@ func TestAHostIsNamedByItsVisibleText(t *testing.T) {
 	p.breakHost("backend-2", "Switch off")
 	require.Contains(t, p.ask("document.querySelector('.host.lit').textContent"), "in memory")
 	require.Empty(t, p.ask("document.querySelector('.host.lit').ariaLabel ?? ''"))
+}
+
+// Back, Forward and a reload show what the address names, so the address must follow the experiment that is open.
+func TestTheAddressFollowsTheExperiment(t *testing.T) {
+	p := openStillCluster(t)
+	shows := func(query, heading string) {
+		t.Helper()
+		p.until("!globalThis.leaving && document.querySelector('#experiments h2')")
+		require.Equal(t, query, p.ask("location.search"))
+		require.Equal(t, heading, p.text("#experiments h2"))
+	}
+	navigate := func(call string) { p.do("globalThis.leaving = true; setTimeout(() => " + call + ");") }
+
+	p.click("Kill the leader")
+	shows("?experiment=1", "Kill the leader")
+	navigate("location.reload()")
+	shows("?experiment=1", "Kill the leader")
+	p.click("Leave")
+	shows("", "Experiments")
+	navigate("history.back()")
+	shows("?experiment=1", "Kill the leader")
+
+	// A new run at the same address adds nothing to the history.
+	p.click("End all faults")
+	p.untilThereIs(".verdict")
+	p.do("globalThis.leaving = true")
+	p.click("Open it in a new run")
+	shows("?experiment=1", "Kill the leader")
+	navigate("history.back()")
+	shows("", "Experiments")
+	navigate("history.forward()")
+	shows("?experiment=1", "Kill the leader")
+	require.Empty(t, p.text(".verdict"))
+
+	// The build keeps its mistake when the reader leaves the experiment.
+	p.open(fmt.Sprint(IndexFile, "?experiment=", experimentCount))
+	p.click("Leave")
+	shows("?mistake="+Mistakes()[len(Mistakes())-1], "Experiments")
 }

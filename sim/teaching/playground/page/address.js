@@ -44,12 +44,25 @@ function linkTo(text, mistake) {
   return link.href;
 }
 
-// visit loads the page again with another address, and keeps the projector mode.
-function visit(address) {
+// setAddress adds an address to the browser's history, unless the page has it already. It keeps the projector mode.
+function setAddress(address) {
   const link = new URL(address, location.href);
   if (scale() > 1) link.searchParams.set('large', '');
-  history.pushState(null, '', link); // a browser would not load the page if only the fragment differs
+  if (link.href !== location.href) history.pushState(null, '', link);
+}
+
+// visit loads the page again with another address.
+function visit(address) {
+  setAddress(address); // a browser would not load the page if only the fragment differs
   location.reload();
 }
 
-const restart = (parameters = {}) => visit(`${location.pathname}?${new URLSearchParams(parameters)}`);
+// ownAddress returns an address of the playground's own cluster.
+function ownAddress(parameters) {
+  const link = new URL(location.href);
+  link.search = String(new URLSearchParams(parameters));
+  link.hash = '';
+  return link.href;
+}
+
+const restart = (parameters = {}) => visit(ownAddress(parameters));

@@ -33,8 +33,9 @@ function begin(number) {
     restart({ experiment: number + 1 });
     return;
   }
-  if (trial) leave();
+  if (trial) closeTrial();
   openTrial(number);
+  setAddress(ownAddress({ experiment: number + 1 }));
   draw();
   $('experiments').scrollIntoView({ block: 'nearest' });
 }
@@ -50,7 +51,7 @@ function answer(i) {
   draw();
 }
 
-function leave() {
+function closeTrial() {
   run.alarm = null;
   if (run.phase === 'running') {
     trial.faults.filter((number) => number !== null).forEach(lift);
@@ -58,6 +59,11 @@ function leave() {
     run.pinned = '';
   }
   trial = null;
+}
+
+function leave() {
+  closeTrial();
+  setAddress(ownAddress(run.mistake ? { mistake: run.mistake } : {}));
   draw();
 }
 
