@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
 	console "chasqui/frontend/services/console/page"
@@ -364,4 +365,35 @@ func TestTheAddressFollowsTheExperiment(t *testing.T) {
 	p.open(fmt.Sprint(IndexFile, "?experiment=", experimentCount))
 	p.click("Leave")
 	shows("?mistake="+Mistakes()[len(Mistakes())-1], "Experiments")
+}
+
+// A reader opens an experiment, answers, injects a fault and gets the verdict. No step loses the focus.
+func TestTheKeyboardIsEnough(t *testing.T) {
+	p := openStillCluster(t)
+	const focusedText = "document.activeElement.textContent.trim()"
+	const tabsMax = 60
+	// press tabs to the control whose text begins so, presses Enter, and returns what has the focus after a redraw.
+	press := func(text string) string {
+		t.Helper()
+		isReached := func() bool {
+			isControl := p.ask("String(document.activeElement.tabIndex)") == "0"
+			return isControl && strings.HasPrefix(p.ask(focusedText), text)
+		}
+		for tabs := 0; !isReached(); tabs++ {
+			require.Less(t, tabs, tabsMax, "Tab does not reach %q", text)
+			require.NoError(t, chromedp.Do(p.ctx, chromedp.KeyEvent(kb.Tab)))
+		}
+		require.NoError(t, chromedp.Do(p.ctx, chromedp.KeyEvent(kb.Enter)))
+		p.do("draw()")
+		require.NotEqual(t, "BODY", p.ask("document.activeElement.tagName"), "%q has lost the focus", text)
+		return p.ask("document.activeElement.id || " + focusedText)
+	}
+
+	require.Equal(t, "experiments", press("Kill the leader"))
+	require.Equal(t, "experiments", press("Some sends take longer"))
+	require.Regexp(t, "^backend-2", press("backend-2"))
+	require.Equal(t, "Switch on", press("Switch off"))
+	require.Equal(t, "speeds", press("End all faults"))
+	p.untilThereIs(".verdict")
+	require.Equal(t, "experiments", press("Leave"))
 }

@@ -39,7 +39,17 @@ function speeds() {
     ${projector(draw)}`;
 }
 
+// draw draws the page. If that removes or disables the control with the focus, the part of the page that had the
+// control gets the focus, so that a reader with a keyboard continues from there.
 function draw() {
+  const focused = document.activeElement;
+  const part = focused.closest('[tabindex="-1"]');
+  drawParts();
+  const lost = !focused.isConnected || focused.matches(':disabled');
+  if (lost && part instanceof HTMLElement) part.focus({ preventScroll: true });
+}
+
+function drawParts() {
   measureVerdict();
   render($('status'), statusText());
   render($('speeds'), speeds());
