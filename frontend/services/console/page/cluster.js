@@ -67,7 +67,8 @@ function drawZone(zone, x, width, height, choose) {
 function drawHost({ host, x, y, width, height }, choose) {
   const act = choose && (() => choose(host.id)), middle = width / 2, note = host.note ?? NOTES[host.role] ?? 'runs';
   const looks = ['host', host.state, host.leads && 'leads', host.apart && 'apart', host.lit && 'lit', choose && 'button'].filter(Boolean).join(' ');
-  return svg`<g class=${looks} role=${choose && 'button'} tabindex=${choose && 0} aria-label=${`${host.id}: ${note}`} aria-pressed=${choose && (host.lit ? 'true' : 'false')}
+  return svg`<g class=${looks} role=${choose && 'button'} tabindex=${choose && 0}
+    aria-pressed=${choose && (host.lit ? 'true' : 'false')}
     @click=${act} @keydown=${act && pressed(act)} .style=${`transform: translate(${x}px, ${y}px)`}>
     <rect class="box" width=${width} height=${height} rx="7"></rect>
     <text class="name" x=${middle} y="18">${host.id}</text>

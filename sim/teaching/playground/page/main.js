@@ -61,7 +61,6 @@ function drawParts() {
   if (!run.seen) return;
   const width = Math.max(300, $('picture').clientWidth / scale());
   render($('picture'), run.verdict?.Pictures ? happened(width) : picture(width));
-  nameHostsByTheirText();
   render($('controls'), run.verdict ? scenario() : controls());
   render($('numbers'), numbers());
   render($('results'), results());

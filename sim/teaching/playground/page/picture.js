@@ -35,12 +35,6 @@ function named(text) {
 
 const PLACES = ['', 'memory', 'disk']; // as outcome.Place numbers them
 
-// nameHostsByTheirText makes the accessible name of a host's button all of its visible text. The label that cluster
-// gives it leaves out "on disk" and "in memory".
-function nameHostsByTheirText() {
-  for (const host of $('picture').querySelectorAll('.host.button')) host.removeAttribute('aria-label');
-}
-
 function picture(width) {
   const { Hosts, Traffic, Message } = run.seen;
   const deleted = Message.Events?.some(({ Kind }) => Kind === 'deleted');
