@@ -79,18 +79,28 @@ func buildLastRelease(t *testing.T) string {
 	return buildRelease(t, last)
 }
 
-// TestTheLastReleaseIsUpgradedHostByHost does the same from the last release.
+// TestTheLastReleaseIsUpgradedHostByHost does the same from the last release, after a rollback to it.
 func TestTheLastReleaseIsUpgradedHostByHost(t *testing.T) {
 	t.Parallel()
-	running := buildLastRelease(t)
+	released := buildLastRelease(t)
+	running := filepath.Join(t.TempDir(), "chasqui")
+	replaceProgram(t, running, released)
 	c := startClusterOf(t, running, "--raise-after=5s")
 	eventually(t, "the cluster is whole", func() bool { return isHealthy(t, c) })
 	clients := startTraffic(t, c, 1)
 	clients.wait(t, 20)
 
-	replaceProgram(t, running, binary)
 	file, err := c.File()
 	require.NoError(t, err)
+	for _, program := range []string{binary, released} { // the first host keeps the level from rising
+		replaceProgram(t, running, program)
+		for _, p := range file.Processes[1:] {
+			restartHost(t, c, p.ID)
+		}
+		clients.wait(t, 20)
+	}
+
+	replaceProgram(t, running, binary)
 	for _, p := range file.Processes {
 		restartHost(t, c, p.ID)
 	}
