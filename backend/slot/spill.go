@@ -88,16 +88,44 @@ func (s *Slot) spillToLimits(ctx context.Context, rounds int,
 		commands := s.state.PlanSpills(s.unlimitedMemory(), func(id queue.PartitionID) (queue.Keep, bool) {
 			return limitsOf(id, nowMs)
 		})
+		var leaving []queue.PartitionID
+		for i := range commands {
+			id := commands[i].Partition
+			_, hasConsumers := s.backlog.lastReceiveAt[id] // these would keep their next messages in memory
+			if commands[i].Kind == queue.KindSpill && !hasConsumers {
+				leaving = append(leaving, id)
+				s.backlog.goingToDisk[id] = true
+			}
+		}
 		s.mu.Unlock()
 		if len(commands) == 0 { // all partitions are within their limits
 			break
 		}
 		messages, err := s.proposeAll(ctx, commands)
+		s.resumeReceives(leaving)
 		if messages == 0 || err != nil {
 			return true, err
 		}
 	}
 	return false, nil
+}
+
+// resumeReceives removes partitions from backlog.goingToDisk, and wakes the receives whose messages are in memory.
+func (s *Slot) resumeReceives(ids []queue.PartitionID) {
+	if len(ids) == 0 {
+		return
+	}
+	now := s.replica.NowMs()
+	s.mu.Lock()
+	for _, id := range ids {
+		delete(s.backlog.goingToDisk, id)
+		s.waits.markDirty(id)
+	}
+	woken := s.wakeDirty(now)
+	s.mu.Unlock()
+	for _, w := range woken {
+		w.wakeUp()
+	}
 }
 
 // unlimitedMemory returns an amount of memory up to which no partition has to spill, neither for the budget nor for

@@ -54,7 +54,7 @@ func (s *Slot) spillIdle(ctx context.Context) error {
 	_, err := s.proposeAll(ctx, round.Commands)
 
 	s.mu.Lock()
-	s.backlog.goingToDisk = nil
+	s.backlog.goingToDisk = map[queue.PartitionID]bool{}
 	s.mu.Unlock()
 	signal(s.backlog.spillWake)
 	return errors.Join(mergeErr, err)
@@ -81,7 +81,6 @@ func (s *Slot) planIdleSpills(nowMs int64) queue.IdleRound {
 		return s.idleLimits(id, nowMs), !receiveIsOnItsWay
 	})
 
-	b.goingToDisk = map[queue.PartitionID]bool{}
 	for i := range round.Commands {
 		if round.Commands[i].Kind == queue.KindSpill {
 			b.goingToDisk[round.Commands[i].Partition] = true

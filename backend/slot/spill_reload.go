@@ -54,8 +54,8 @@ type backlog struct {
 	// waiting is the memory of the slot's waiting messages, and waitingShare how much the budget allows, as of the latest
 	// reportWaiting.
 	waiting, waitingShare int64
-	// goingToDisk has the idle partitions whose spills are proposed, but perhaps not applied yet. A receive that followed
-	// such a spill in the Raft log would find nothing, so it waits for the reload instead.
+	// goingToDisk has the partitions without active consumers whose spills are proposed, but perhaps not applied yet. A
+	// receive that followed such a spill in the Raft log could find nothing, so it waits for the reload instead.
 	goingToDisk map[queue.PartitionID]bool
 	// These channels have capacity 1, and wake the background tasks; see signal.
 	reloadWake, spillWake, repackWake chan struct{}
@@ -65,6 +65,7 @@ func newBacklog() backlog {
 	return backlog{
 		needReload:    map[queue.PartitionID]struct{}{},
 		lastReceiveAt: map[queue.PartitionID]time.Time{},
+		goingToDisk:   map[queue.PartitionID]bool{},
 		fetching:      map[queue.PartitionID]struct{}{},
 		lostBodies:    map[queue.PartitionID]queue.SegmentID{},
 		turns:         budget.Turns{},

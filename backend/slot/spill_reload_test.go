@@ -63,6 +63,34 @@ func TestNothingSpillsThatConsumersDrain(t *testing.T) {
 	})
 }
 
+// A first receive that followed a spill in the Raft log could be empty, although the queue has messages.
+func TestAFirstReceiveWaitsForASpillInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		s.fillUp(t, 20)
+		s.host.Disk.(*memdisk.Disk).SetFault(func(memdisk.Op) error {
+			time.Sleep(time.Millisecond)
+			return nil
+		})
+		keepHalf := func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
+			return s.keepLimits(id, nowMs, 10, 1<<20), true
+		}
+		spilled := make(chan error, 1)
+		go func() {
+			_, err := s.spillToLimits(t.Context(), 1, keepHalf)
+			spilled <- err
+		}()
+		synctest.Wait()
+		receive := &queue.Command{Partition: partition, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}
+		require.Equal(t, MessagesOnDisk, s.PredictReceive(receive))
+		ready := make(chan bool, 1)
+		s.Wait(t.Context(), partition, 1, 1, func(receivable bool, _ error) { ready <- receivable })
+		require.NoError(t, <-spilled)
+		require.Len(t, ready, 1, "the receive continues at once, because its messages have stayed in memory")
+		require.True(t, <-ready)
+	})
+}
+
 // A slot that is far above its share of waiting messages loads nothing ahead, but still enough for one receive.
 func TestTinySegmentsShareAReloadWhileTheSlotIsFarAboveItsShare(t *testing.T) {
 	for _, c := range []struct{ segmentMessages, reloads int }{{1, 10}, {3, 3}, {8, 1}} {
