@@ -356,7 +356,7 @@ func (s *Slot) releaseIdle(ctx context.Context) {
 
 // forfeitAbandoned forfeits the reservations that this leader does not hold, usually those of its predecessor. The next
 // receive would do that too, but until then the queue would count messages as visible that nobody can receive. It
-// returns how many partitions have a reservation. A follower does nothing else, but may become the leader.
+// returns how many partitions have a reservation. A follower only counts them, because it may become the leader.
 func (s *Slot) forfeitAbandoned() (reserved int) {
 	s.withReservations(func(done *completions) {
 		ids := s.state.ReservedPartitions()

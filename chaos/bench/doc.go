@@ -47,8 +47,8 @@
 // No single function dominates a request. Each of these changes saved less than 5 % of the CPU time in most rows:
 // profile-guided optimization, huge pages for the heap, one system call for each response, and a table for JSON
 // escapes. A longer wait for larger log entries saves up to a tenth, but leaves the cores idle for as long.
-// Direct I/O for the followers' segments gains about 6 %, and would need a second way to write them. Larger gains need
-// another HTTP server, or a response to a delete before its commit, which docs/decisions rejects.
+// Direct I/O for the followers' segments gains about 6 %, and would need a second way to write them. The pages in
+// docs/decisions say why chasqui neither uses a faster HTTP server nor responds to a delete before its commit.
 //
 // # Backlogs
 //
