@@ -135,6 +135,7 @@ func TestConsumerThatForgets(t *testing.T) {
 	for idle := 0; idle < 2; idle++ {
 		answer, err := client.ReceiveMessage(t.Context(), &sqs.ReceiveMessageInput{QueueUrl: queue, WaitTimeSeconds: 1})
 		if err != nil {
+			idle = -1 // the SDK uses up its attempts long before an outage ends
 			continue
 		}
 		for _, m := range answer.Messages {

@@ -125,12 +125,15 @@ func (s *shortener) shorten() error {
 		if err := s.reduce(); err != nil {
 			return err
 		}
+		if err := s.narrow(); err != nil {
+			return err
+		}
 		if err := s.confirm(withRuns); err != nil || s.story.Proven {
 			return err
 		}
 		// The steps do not always break the consumers. Perhaps others do.
 		others = less(others, s.best)
-		if better, err := s.first(append(precise(s.best), others)); err != nil {
+		if better, err := s.first([][]exam.Step{others}); err != nil {
 			return err
 		} else if better != nil && s.of(nil).Failed == 0 {
 			s.best = better
@@ -242,13 +245,26 @@ func (s *shortener) first(candidates [][]exam.Step) ([]exam.Step, error) {
 	return nil, nil
 }
 
-// precise returns the steps with a single call that fails for good in the place of an outage. Whether the tries of an
-// SDK outlast an outage is a matter of luck.
-func precise(steps []exam.Step) (all [][]exam.Step) {
-	for i, step := range steps {
+// narrow replaces an outage by the call whose failure breaks the consumer, if there is one. Each call has its own
+// remedy, and it depends on the SDK and on luck whether its attempts outlast an outage.
+func (s *shortener) narrow() error {
+	call, err := s.first(s.precise())
+	if err == nil && call != nil && s.of(nil).Failed == 0 {
+		s.best = call
+	}
+	return err
+}
+
+// precise returns the best steps with a single call that fails for good in the place of an outage.
+func (s *shortener) precise() (all [][]exam.Step) {
+	calls := []exam.Surprise{exam.RefusedReceive, exam.RefusedDelete}
+	if slices.ContainsFunc(s.found.Habits, func(h exam.Habits) bool { return h.Extends }) {
+		calls = append(calls, exam.RefusedExtension)
+	}
+	for i, step := range s.best {
 		if step.Surprise == exam.Outage {
-			for _, call := range []exam.Surprise{exam.RefusedDelete, exam.RefusedReceive, exam.RefusedExtension} {
-				changed := slices.Clone(steps)
+			for _, call := range calls {
+				changed := slices.Clone(s.best)
 				changed[i].Surprise = call
 				all = append(all, changed)
 			}

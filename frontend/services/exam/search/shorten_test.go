@@ -90,27 +90,33 @@ func TestFlakyTestsProveNothing(t *testing.T) {
 	}
 }
 
-// TestAnOutageBecomesTheCallThatMattered has a consumer that breaks if a delete fails. In an outage it often does not.
+// TestAnOutageBecomesTheCallThatMattered has a consumer that breaks if a delete fails. The attempts of some SDKs often
+// outlast an outage, and those of others never do.
 func TestAnOutageBecomesTheCallThatMattered(t *testing.T) {
-	found := 0
-	for seed := range uint64(100) {
-		sometimes := consumer{needs: "outage:2", fails: 0.5, random: rand.New(rand.NewPCG(seed, 0))}
-		always := consumer{needs: "refused-delete:2", fails: 1, random: sometimes.random}
-		steps, err := exam.ParseSteps("copy:1,outage:2,copy:3", []string{"orders"})
-		require.NoError(t, err)
-		story, err := Shorten(&Run{Failed: true, Meetings: exam.Meetings{Steps: steps}},
-			func(steps []exam.Step, _ ...[]exam.Step) (*Run, error) {
-				if run, err := sometimes.run(steps); run.Failed {
-					return run, err
-				}
-				return always.run(steps)
-			})
-		require.NoError(t, err)
-		if story.Proven && exam.StepsText(story.Steps) == "refused-delete:2" {
-			found++
+	for _, c := range []struct {
+		deleteFails float64 // in an outage
+		foundMin    int
+	}{{0.5, 86}, {1, 100}} {
+		found := 0
+		for seed := range uint64(100) {
+			inOutage := consumer{needs: "outage:2", fails: c.deleteFails, random: rand.New(rand.NewPCG(seed, 0))}
+			always := consumer{needs: "refused-delete:2", fails: 1, random: inOutage.random}
+			steps, err := exam.ParseSteps("copy:1,outage:2,copy:3", []string{"orders"})
+			require.NoError(t, err)
+			story, err := Shorten(&Run{Failed: true, Meetings: exam.Meetings{Steps: steps}},
+				func(steps []exam.Step, _ ...[]exam.Step) (*Run, error) {
+					if run, err := inOutage.run(steps); run.Failed {
+						return run, err
+					}
+					return always.run(steps)
+				})
+			require.NoError(t, err)
+			if story.Proven && exam.StepsText(story.Steps) == "refused-delete:2" {
+				found++
+			}
 		}
+		require.GreaterOrEqual(t, found, c.foundMin, "of 100, if a delete fails in %v of the outages", c.deleteFails)
 	}
-	require.Greater(t, found, 85, "of 100")
 }
 
 func TestWhatIsKnownCountsWhenTheTimeIsOver(t *testing.T) {
