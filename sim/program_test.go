@@ -94,6 +94,7 @@ func TestTheSameSeedGivesTheSameRun(t *testing.T) {
 	runtime.GOMAXPROCS(2)
 	watched := Options{
 		Expect:   first.Records,
+		RaftLogs: true,
 		Log:      func(time.Duration, string, []byte) { logged++ },
 		Stuck:    func(uint64, string) {},
 		Progress: func(time.Duration) { progress++ },

@@ -62,7 +62,7 @@ var apart = []struct {
 	{"lost-catalog", "metadata-replaced",
 		"only the metadata hosts that bootstrapped a cluster can recover from this loss"},
 	{"serve", "lost-catalog", "chasqui refuses to continue without two of its first three machines"},
-	{"release", "apply-command redrive-command rebalancing small-limits early-spill", lacksKnobs},
+	{"release", "apply-command redrive-command rebalancing small-limits early-spill reservations", lacksKnobs},
 	{"early-spill", "shortage sick-backlog", "their backlogs must fill the memory, and would move to disk before"},
 	{"relapses", "bit-rot misdirected-write", "any two of three hosts must be a healthy majority"},
 	{"core still-leaders", "catch-up", "a run has only one ending with persistent faults"},
