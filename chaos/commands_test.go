@@ -184,7 +184,9 @@ func (u *upgrade) run(program string, prints *regexp.Regexp, args ...string) (co
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGINT) }
 	c.Dir, c.Env = u.folder, []string{"HOME=" + u.folder, "CHASQUI_CONTEXTS=" + filepath.Join(u.cluster.Dir, "contexts")}
 	output := &watchedOutput{look: func(text []byte) {
-		if slices.Contains(args, "tail") && prints.Match(text) {
+		// A command that has printed its error exits by itself, and a signal would replace its exit code.
+		hasFailed := bytes.Contains(text, []byte("chasqui: "))
+		if slices.Contains(args, "tail") && prints.Match(text) && !hasFailed {
 			interrupt()
 		}
 	}}
