@@ -204,6 +204,7 @@ func TestAReplayLosesNoWaitingMessage(t *testing.T) {
 		a.replay(replayPolicy(start))
 		a.replay("{}")
 		require.Empty(t, a.status())
+		synctest.Wait() // a delivery that began before the seeks fails now, and so is not repeated by them
 		a.w.SetRefuse(nil)
 		require.Equal(t, []string{"waits", "later"}, a.delivered())
 	})
