@@ -119,6 +119,21 @@ func TestAnOutageBecomesTheCallThatMattered(t *testing.T) {
 	}
 }
 
+// TestAnOutageBecomesARefusedExtension has a consumer that breaks if it cannot extend a visibility timeout.
+func TestAnOutageBecomesARefusedExtension(t *testing.T) {
+	steps, err := exam.ParseSteps("outage:2", []string{"orders"})
+	require.NoError(t, err)
+	found := &Run{Failed: true, Meetings: exam.Meetings{Steps: steps}, Habits: []exam.Habits{{Extends: true}}}
+	story, err := Shorten(found, func(steps []exam.Step, _ ...[]exam.Step) (*Run, error) {
+		text := exam.StepsText(steps)
+		failed := text == "outage:2" || text == "refused-extension:2"
+		return &Run{Failed: failed, Meetings: exam.Meetings{Steps: steps}}, nil
+	})
+	require.NoError(t, err)
+	require.True(t, story.Proven)
+	require.Equal(t, "refused-extension:2", exam.StepsText(story.Steps))
+}
+
 func TestWhatIsKnownCountsWhenTheTimeIsOver(t *testing.T) {
 	for runsMax := 1; runsMax < 12; runsMax++ {
 		c := consumer{needs: "copy:6", fails: 1, runsMax: runsMax}
