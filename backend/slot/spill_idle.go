@@ -42,7 +42,7 @@ func (s *Slot) spillIdle(ctx context.Context) error {
 	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil || s.HasWriteBacklog() {
 		return nil
 	}
-	round := s.planIdleSpills(s.replica.NowMs())
+	round, leaving := s.planIdleSpills(s.replica.NowMs())
 	if len(round.Commands) == 0 && len(round.Merges) == 0 {
 		return nil
 	}
@@ -52,22 +52,19 @@ func (s *Slot) spillIdle(ctx context.Context) error {
 		round.Commands = append(round.Commands, s.planMergedSpills(round.Merges, s.replica.NowMs())...)
 	}
 	_, err := s.proposeAll(ctx, round.Commands)
-
-	s.mu.Lock()
-	s.backlog.goingToDisk = map[queue.PartitionID]bool{}
-	s.mu.Unlock()
+	s.resumeReceives(leaving)
 	signal(s.backlog.spillWake)
 	return errors.Join(mergeErr, err)
 }
 
-// planIdleSpills returns the next round, and notes its partitions in goingToDisk.
-func (s *Slot) planIdleSpills(nowMs int64) queue.IdleRound {
+// planIdleSpills returns the next round, and the partitions that it has added to goingToDisk.
+func (s *Slot) planIdleSpills(nowMs int64) (round queue.IdleRound, leaving []queue.PartitionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reportWaiting()
 	b := &s.backlog
 	if b.waiting <= b.waitingShare {
-		return queue.IdleRound{}
+		return round, nil
 	}
 	idleTime := idleAfter
 	if b.isFarAboveShare() {
@@ -76,20 +73,23 @@ func (s *Slot) planIdleSpills(nowMs int64) queue.IdleRound {
 	excess := b.waiting - b.waitingShare + b.waitingShare/headroomParts
 	now := s.host.Clock.Now()
 	idleSinceMs := nowMs - idleTime.Milliseconds()
-	round := s.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
+	round = s.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
 		receiveIsOnItsWay := now.Sub(b.lastReceiveAt[id]) < idleAfterInHurry // see PredictReceive
 		return s.idleLimits(id, nowMs), !receiveIsOnItsWay
 	})
 
 	for i := range round.Commands {
 		if round.Commands[i].Kind == queue.KindSpill {
-			b.goingToDisk[round.Commands[i].Partition] = true
+			leaving = append(leaving, round.Commands[i].Partition)
 		}
 	}
 	for i := range round.Merges {
-		b.goingToDisk[round.Merges[i].Partition] = true
+		leaving = append(leaving, round.Merges[i].Partition)
 	}
-	return round
+	for _, id := range leaving {
+		b.goingToDisk[id] = true
+	}
+	return round, leaving
 }
 
 // planMergedSpills returns the commands that complete the merges, whose reloads have been applied.

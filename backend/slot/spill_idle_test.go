@@ -221,11 +221,31 @@ func TestAReceiveDoesNotFollowTheSpillOfAnIdleQueue(t *testing.T) {
 			return s.PredictReceive(&queue.Command{Partition: id, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}})
 		}
 		require.Equal(t, MaybeMessages, receive(ids[0]))
-		commands := s.planIdleSpills(s.replica.NowMs()).Commands
-		require.Equal(t, ids[1], commands[0].Partition, "a receive is on its way to the first queue")
+		round, _ := s.planIdleSpills(s.replica.NowMs())
+		require.Equal(t, ids[1], round.Commands[0].Partition, "a receive is on its way to the first queue")
 		require.Equal(t, MessagesOnDisk, receive(ids[1]))
 		woken := false
 		s.Wait(t.Context(), ids[1], 1, 1, func(bool, error) { woken = true })
 		require.False(t, woken)
+	})
+}
+
+// A migration spills its partition in another goroutine, while idle queues go to disk.
+func TestAnIdleSpillLeavesOtherSpillsMarked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := startWithSmallQueues(t, 10, false, func(*queue.Send) {})
+		s.fillOtherSlots()
+		migrating := queue.PartitionID{Queue: 999}
+		s.mu.Lock()
+		s.backlog.goingToDisk[migrating] = true
+		waiting := s.state.WaitingMemory()
+		s.mu.Unlock()
+
+		require.NoError(t, s.spillIdle(t.Context()))
+		synctest.Wait()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		require.Less(t, s.state.WaitingMemory(), waiting)
+		require.Equal(t, map[queue.PartitionID]bool{migrating: true}, s.backlog.goingToDisk)
 	})
 }
