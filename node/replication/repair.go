@@ -137,6 +137,38 @@ func outlookWithoutRepair(copies []*storedReplica) (stuck bool, unseen []string)
 	return !hasHealthyQuorum, unseen
 }
 
+// OthersInNeed returns the IDs of the hosts in Others that need a repair of their own, instead of rejoining. Such a
+// host is damaged too, and votes in a group that would be left without a quorum, and that the repaired host is not in.
+func (r *Repair) OthersInNeed() (hostIDs []string) {
+	for i := range r.Others {
+		if r.Others[i].canStart() {
+			continue
+		}
+		rest := slices.Concat([]SourceDir{r.Damaged}, r.Others[:i], r.Others[i+1:])
+		theirs := Repair{Damaged: r.Others[i], Others: rest}
+		isStuck := func(number uint32) bool { return theirs.isStuckDespiteRepairOf(r.Damaged.HostID, number) }
+		if slices.ContainsFunc(r.Others[i].Numbers(), isStuck) {
+			hostIDs = append(hostIDs, r.Others[i].HostID)
+		}
+	}
+	return hostIDs
+}
+
+// isStuckDespiteRepairOf reports whether the damaged host's replica with this number could not rejoin its group, and
+// the repair of another host would not change that.
+func (r *Repair) isStuckDespiteRepairOf(hostID string, number uint32) bool {
+	own, err := r.Damaged.readReplica(number)
+	if err != nil {
+		return !errors.Is(err, ErrRemoved)
+	}
+	isOnHost := func(voter MemberName) bool { return voter.HostID() == hostID }
+	if !own.members.Votes(own.name) || slices.ContainsFunc(own.members.Voters, isOnHost) {
+		return false
+	}
+	stuck, _ := outlookWithoutRepair(r.copiesOf(own))
+	return stuck
+}
+
 // findNumbers returns the sorted numbers of all replicas and non-Raft logs that the damaged host had. Its journal may
 // have lost every trace of a replica, so findNumbers also searches the configurations in the other directories.
 func (r *Repair) findNumbers() []uint32 {
@@ -311,8 +343,8 @@ func (p *replicaPlan) join(copies []*storedReplica, snapshot logEnd,
 	return last, members, nil
 }
 
-// checkNoLoss returns an error if entries after the merged log, which ends at last, may have been acknowledged. With
-// AcceptLoss it always returns nil.
+// checkNoLoss returns an error if entries that are not in the merged log, which ends at last, may have been
+// acknowledged. With AcceptLoss it always returns nil.
 func (r *Repair) checkNoLoss(log joinedLog, copies []*storedReplica, members *Configuration, last logEnd) error {
 	var committed uint64
 	knownEnds := 0 // the number of voters that have certainly acknowledged nothing beyond the merged log
@@ -344,5 +376,5 @@ func (r *Repair) checkNoLoss(log joinedLog, copies []*storedReplica, members *Co
 		return fmt.Errorf("%w: the directories show where the logs of %d of %d hosts ended", ErrPossibleLoss,
 			knownEnds, voters)
 	}
-	return nil
+	return log.checkTermChanges(copies)
 }

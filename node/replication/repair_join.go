@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"fmt"
 	"slices"
 
 	"chasqui/node/wal"
@@ -10,17 +11,25 @@ import (
 // into one log. The difficulty is that a copy may also hold entries of a deposed leader, which must stay out.
 //
 // The merged log ends with the last entry of the most up-to-date copy, and is filled backwards from there. A copy's
-// entry is accepted only in two cases, which follow from figure 3 of the Raft paper:
+// entry is accepted only in three cases, which follow from figure 3 of the Raft paper:
 //
 //   - The copy has a later entry in common with the merged log: the same index and the same term. All earlier entries
 //     are then the same too (log matching).
 //   - The next known entry of the merged log has the same term. One leader created both entries, and never removed the
 //     earlier one (leader append-only).
+//   - Another copy, which has a later entry in common with the merged log, has a damaged record at this index, and the
+//     record's header shows that it held the same entry.
 
-// storedLog is a log that may lack entries anywhere, such as a wal.Group in a damaged write-ahead log.
-type storedLog interface {
+// logWithGaps is a log that may lack entries anywhere.
+type logWithGaps interface {
 	LastIndex() uint64
 	Get(index uint64) (wal.Entry, error)
+}
+
+// storedLog is one copy of a log, such as a wal.Group in a damaged write-ahead log.
+type storedLog interface {
+	logWithGaps
+	MatchesDamaged(entry wal.Entry) bool
 }
 
 // joinedLog is the merged log. It may still have gaps.
@@ -52,12 +61,14 @@ func joinLogs(copies []storedLog, snapshot logEnd) joinedLog {
 		// later leader has replaced the entry of the lower term, and that copy has lost the replacement.
 		var chosenTerm uint64
 		for i, log := range copies {
-			terms[i] = 0
-			if entry, err := log.Get(index); err == nil {
-				terms[i] = entry.Term
+			entry, err := log.Get(index)
+			if err != nil {
+				terms[i] = 0
+				continue
 			}
-			// These are the two cases at the top of this file.
-			acceptable := matches[i] || terms[i] == nextTerm
+			terms[i] = entry.Term
+			// These are the three cases at the top of this file.
+			acceptable := matches[i] || terms[i] == nextTerm || isDamagedInMatchingCopy(entry, copies, matches)
 			if acceptable && terms[i] > chosenTerm {
 				joined.sources[joined.position(index)] = log
 				chosenTerm = terms[i]
@@ -77,6 +88,37 @@ func joinLogs(copies []storedLog, snapshot logEnd) joinedLog {
 		}
 	}
 	return joined
+}
+
+// isDamagedInMatchingCopy reports whether one of the copies for which matches is true has a damaged record of entry.
+func isDamagedInMatchingCopy(entry wal.Entry, copies []storedLog, matches []bool) bool {
+	for i, log := range copies {
+		if matches[i] && log.MatchesDamaged(entry) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkTermChanges returns ErrPossibleLoss if the merged log, which must have no gap, may hold an entry of a deposed
+// leader. Log matching holds only for complete logs. If a copy has lost both the truncation of such entries and their
+// replacements, it still has the old entries, followed by those of the new leader. So wherever the term changes, one
+// copy must prove that the two entries were adjacent.
+func (j joinedLog) checkTermChanges(copies []*storedReplica) error {
+	var previous wal.Entry
+	for index := j.snapshotIndex + 1; index <= j.LastIndex(); index++ {
+		entry, err := j.Get(index)
+		if err != nil {
+			return err
+		}
+		provesAdjacent := func(replica *storedReplica) bool { return replica.log.ProvesAdjacent(previous, entry) }
+		termChanges := previous.Term != 0 && previous.Term != entry.Term
+		if termChanges && !slices.ContainsFunc(copies, provesAdjacent) {
+			return fmt.Errorf("%w: a lost part of the journal may have replaced entry %d", ErrPossibleLoss, index-1)
+		}
+		previous = entry
+	}
+	return nil
 }
 
 // mostUpToDate returns the position in copies of the log whose last readable entry is the most up-to-date, and that

@@ -22,6 +22,8 @@ func (l terms) Get(index uint64) (wal.Entry, error) {
 	return wal.Entry{Index: index, Term: l[index-1]}, nil
 }
 
+func (terms) MatchesDamaged(wal.Entry) bool { return false }
+
 func TestLogsAreJoinedByIndexAndTerm(t *testing.T) {
 	for name, c := range map[string]struct {
 		copies []terms

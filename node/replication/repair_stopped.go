@@ -251,7 +251,7 @@ func (r *replicaReader) restoreNewest(snapshots *snapshotStore, metas []*raft.Sn
 
 // applyUntilGap applies the entries of log that follow r.applied. It stops at the end of the log, after a fatal error,
 // or at an entry that cannot be read. In the last case it returns the error of that read.
-func (r *replicaReader) applyUntilGap(log storedLog) error {
+func (r *replicaReader) applyUntilGap(log logWithGaps) error {
 	for r.applied.index < log.LastIndex() && r.fatalErr == nil {
 		entry, err := log.Get(r.applied.index + 1)
 		if err != nil {

@@ -79,6 +79,8 @@ type Journal struct {
 	endKnown       map[uint32]bool
 	// damaged has the positions of the entries that fail verification. See Group.MatchesDamaged.
 	damaged map[entryID]position
+	// losses are the parts of the journal in which unknown records are lost. See Group.ProvesAdjacent.
+	losses []addressRange
 	// lastUsedSegment is the id of the last segment that has an intact frame.
 	lastUsedSegment uint64
 }

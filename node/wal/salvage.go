@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 )
 
 // This file builds the in-memory index of a damaged journal (write-ahead log) for OpenStopped. The journal's files
@@ -32,6 +34,7 @@ func (j *Journal) salvage() (damage error) {
 		pass.checkWatermark(reader)
 		pass.checkTrailingFrames(s)
 	}
+	pass.endLoss(math.MaxUint64)
 	holeErr := j.index.recomputeCumulativeBytes()
 	return errors.Join(pass.damage, holeErr)
 }
@@ -42,6 +45,28 @@ type salvagePass struct {
 	lastIntact uint64        // sequence number of the last intact frame; 0 before the first
 	gap        damagedFrames // the damaged frames of the current segment that follow that frame
 	damage     error         // all damage that was found so far
+	intactEnd  uint64        // the address at which the last intact frame ends
+	inLoss     bool          // unknown records are lost after intactEnd
+}
+
+// addressRange is a part of the journal. An address orders all records by the time at which they were written.
+type addressRange struct{ start, end uint64 }
+
+// addressOf returns the address of an offset in a segment.
+func addressOf(segment uint64, offset int64) uint64 { return segment<<32 + uint64(offset) }
+
+// beginLoss notes that records after the last intact frame are lost, and that it is not known what they changed.
+func (p *salvagePass) beginLoss() {
+	p.journal.forgetEnds()
+	p.inLoss = true
+}
+
+// endLoss ends the current loss, if there is one, at the given address.
+func (p *salvagePass) endLoss(address uint64) {
+	if p.inLoss {
+		p.journal.losses = append(p.journal.losses, addressRange{start: p.intactEnd, end: address})
+	}
+	p.inLoss = false
 }
 
 // applyFrames applies the records of one segment that still verify.
@@ -67,12 +92,15 @@ func (p *salvagePass) applyFrames(reader *segmentReader) {
 			p.damage = errors.Join(p.damage, lostFrames)
 			p.forgetEndsUnlessExplained(h.sequence-1, offset)
 		}
+		p.endLoss(addressOf(s.id, offset))
 		p.lastIntact = h.sequence
 		p.gap = damagedFrames{}
 		j.lastUsedSegment = s.id
 		if err := decodeRecords(j.salt, h, payload, j.salvageRecord); err != nil {
 			p.damage = errors.Join(p.damage, fmt.Errorf("%s: %w", s.name, err))
-			j.forgetEnds()
+			p.beginLoss()
+		} else {
+			p.intactEnd = addressOf(s.id, offset+h.bytes())
 		}
 		offset += h.bytes()
 	}
@@ -114,7 +142,7 @@ const unknownGapEnd = 0
 func (p *salvagePass) forgetEndsUnlessExplained(lastMissing uint64, gapEnd int64) {
 	isFilled := p.lastIntact+p.gap.count >= lastMissing && p.gap.end >= gapEnd
 	if !isFilled || p.gap.unknownRecords {
-		p.journal.forgetEnds()
+		p.beginLoss()
 	}
 }
 
@@ -239,6 +267,11 @@ func (j *Journal) salvageDamagedRecord(r record, at position) (identified bool) 
 func (j *Journal) salvageRecord(r record, at position) error {
 	if err := j.index.applyWithGaps(r, at); err != nil {
 		return err
+	}
+	if r.kind == kindTruncateAfter || r.kind == kindReset {
+		// A damaged record says nothing about the entry that has replaced it.
+		last := j.index.group(r.group).last()
+		maps.DeleteFunc(j.damaged, func(id entryID, _ position) bool { return id.group == r.group && id.index > last })
 	}
 	if !j.hasUnknownLoss {
 		return nil // the ends of all groups are known

@@ -131,3 +131,28 @@ func (g *Group) MatchesDamaged(entry Entry) bool {
 	f.add(entryRecord(g.id, entry))
 	return bytes.Equal(stored, f.buffer[:recordHeaderBytes])
 }
+
+// ProvesAdjacent reports whether a journal from OpenStopped shows that next directly followed entry in the group's log.
+// It must have both entries, intact or damaged, and no unknown record may be lost between them: such records could have
+// replaced entry with that of a later leader.
+func (g *Group) ProvesAdjacent(entry, next Entry) bool {
+	first, hasFirst := g.recordAddress(entry)
+	second, hasSecond := g.recordAddress(next)
+	isBetween := func(loss addressRange) bool { // either entry may have been relocated to a later address
+		return min(first, second) < loss.end && loss.start <= max(first, second)
+	}
+	return hasFirst && hasSecond && !slices.ContainsFunc(g.journal.losses, isBetween)
+}
+
+// recordAddress returns the address of the record that holds entry, if the group has that entry, intact or damaged.
+func (g *Group) recordAddress(entry Entry) (address uint64, found bool) {
+	var at position
+	g.view(func(s *groupState) { at, _ = s.find(entry.Index) })
+	if at.isHole() {
+		at = g.journal.damaged[entryID{group: g.id, index: entry.Index}]
+		found = g.MatchesDamaged(entry)
+	} else {
+		found = at.term == entry.Term
+	}
+	return addressOf(at.segment, int64(at.offset)), found
+}

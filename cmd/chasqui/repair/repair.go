@@ -106,7 +106,16 @@ func (c *Command) Run(g *cli.Global) error {
 	if err := c.make(to, damaged, repair, planned); err != nil {
 		return err
 	}
-	return errors.Join(c.tell(g, planned), verdict)
+	return errors.Join(c.tell(g, planned), verdict, askForMoreRepairs(repair.OthersInNeed()))
+}
+
+// askForMoreRepairs returns an error if there are further damaged hosts that must not rejoin with an empty disk.
+func askForMoreRepairs(hostIDs []string) error {
+	if len(hostIDs) == 0 {
+		return nil
+	}
+	return cli.Incomplete("also repair %s, if you have not yet: rejoining would leave other replicas without a quorum. "+
+		"Run the command again for each of these hosts, with the same old directories", strings.Join(hostIDs, ", "))
 }
 
 // judge returns an error if replicas are left out. The repair is refused if the host could not rejoin them, or if

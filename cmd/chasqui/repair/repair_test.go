@@ -72,6 +72,13 @@ func TestARepairMakesAFolderOfTheSameHost(t *testing.T) {
 	require.Equal(t, "key", string(key))
 }
 
+func TestARepairThatIsNotEnoughIsIncomplete(t *testing.T) {
+	require.NoError(t, askForMoreRepairs(nil))
+	err := askForMoreRepairs([]string{"backend-2", "backend-3"})
+	require.ErrorContains(t, err, "also repair backend-2, backend-3,")
+	require.Equal(t, cli.ExitIncomplete, cli.ExitCode(err, 0))
+}
+
 // What a repair leaves out is lost when the other hosts rejoin too.
 func TestARepairIsRefusedBeforeItLosesReplicas(t *testing.T) {
 	whole := replication.Repaired{}

@@ -38,6 +38,8 @@ type repair struct {
 	// doubtful says that the folders may not show where the logs ended, so that the command may ask for --accept-loss.
 	doubtful bool
 	begun    bool
+	// isSecond says that the first repair is over, and has asked for a repair of the other host too.
+	isSecond bool
 }
 
 const (
@@ -160,9 +162,22 @@ func (r *repairer) runRepair(p *repair, folders []cluster.Folder, acceptLoss boo
 			r.cluster.RecountCopies(m, outcome.OnDisk)
 			m.Rejoin, m.Harm = false, cluster.Troubled
 		}
+		if !p.isSecond && strings.Contains(end.Said, "also repair "+p.hosts[1].Spec.Name) {
+			r.repairSecond(p, folders)
+			return
+		}
 		r.repair, r.repairedAt = nil, r.World.Now()
 		r.startStopped(p)
 	})
+}
+
+// repairSecond repairs the host that was meant to rejoin, from the same old directories.
+func (r *repairer) repairSecond(p *repair, folders []cluster.Folder) {
+	p.isSecond = true
+	slices.Reverse(p.hosts[:])
+	slices.Reverse(folders[:len(p.hosts)])
+	p.stop(p.hosts[0])
+	r.runRepair(p, folders, false)
 }
 
 // foldersAskedFor copies the folders of further hosts that a refusal names. The hosts stop for that.
