@@ -114,13 +114,7 @@ func (r *Repair) Plan() (all []Repaired) {
 // outlookWithoutRepair computes Repaired.Stuck and Repaired.Unseen for copies[0], which is left out. It assumes that a
 // host whose directory was not given is healthy.
 func outlookWithoutRepair(copies []*storedReplica) (stuck bool, unseen []string) {
-	var members Configuration // the latest configuration in any copy
-	for _, replica := range copies {
-		if replica.members.Index >= members.Index {
-			members = replica.members
-		}
-	}
-
+	members := latestMembers(copies)
 	healthy := 0
 	for _, voter := range members.Voters {
 		i := slices.IndexFunc(copies, func(replica *storedReplica) bool { return replica.name == voter })
@@ -135,6 +129,16 @@ func outlookWithoutRepair(copies []*storedReplica) (stuck bool, unseen []string)
 	}
 	hasHealthyQuorum := healthy > len(members.Voters)/2
 	return !hasHealthyQuorum, unseen
+}
+
+// latestMembers returns the latest configuration in any copy.
+func latestMembers(copies []*storedReplica) (members Configuration) {
+	for _, replica := range copies {
+		if replica.members.Index >= members.Index {
+			members = replica.members
+		}
+	}
+	return members
 }
 
 // OthersInNeed returns the IDs of the hosts in Others that need a repair of their own, instead of rejoining. Such a
@@ -161,11 +165,13 @@ func (r *Repair) isStuckDespiteRepairOf(hostID string, number uint32) bool {
 	if err != nil {
 		return !errors.Is(err, ErrRemoved)
 	}
+	copies := r.copiesOf(own)
+	members := latestMembers(copies) // the damaged host may have lost its own configuration
 	isOnHost := func(voter MemberName) bool { return voter.HostID() == hostID }
-	if !own.members.Votes(own.name) || slices.ContainsFunc(own.members.Voters, isOnHost) {
+	if !members.Votes(own.name) || slices.ContainsFunc(members.Voters, isOnHost) {
 		return false
 	}
-	stuck, _ := outlookWithoutRepair(r.copiesOf(own))
+	stuck, _ := outlookWithoutRepair(copies)
 	return stuck
 }
 

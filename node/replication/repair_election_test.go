@@ -68,6 +68,14 @@ func (h *testHost) loseFrames(operation string, before int) {
 	require.NoError(h.t, disk.Corrupt(name, int64(start), make([]byte, (before+1)*wholeFrame)))
 }
 
+// sourceDir opens the host's directory for a repair, until the test ends.
+func (h *testHost) sourceDir() SourceDir {
+	stopped, err := OpenStopped(hostOn(h.t, h.disk), "journal", "snapshots")
+	require.NoError(h.t, err)
+	h.t.Cleanup(func() { require.NoError(h.t, stopped.Close()) })
+	return SourceDir{Stopped: stopped, HostID: h.id}
+}
+
 // termsOf returns the terms of the entries in a repaired directory, after the configuration.
 func termsOf(t *testing.T, disk node.Disk) (all terms) {
 	journal, err := wal.Open(hostOn(t, disk), "journal", wal.DefaultConfig())
@@ -164,10 +172,7 @@ func TestARepairNamesOtherHostsThatCannotRejoin(t *testing.T) {
 				if isDamaged {
 					h.damageEntry(operationAt(3, 2), 1)
 				}
-				stopped, err := OpenStopped(hostOn(t, h.disk), "journal", "snapshots")
-				require.NoError(t, err)
-				t.Cleanup(func() { require.NoError(t, stopped.Close()) })
-				return SourceDir{Stopped: stopped, HostID: id}
+				return h.sourceDir()
 			}
 			repair := Repair{Damaged: source("x", true), Others: []SourceDir{source("i", false)}}
 			for _, id := range c.damaged {
@@ -176,4 +181,14 @@ func TestARepairNamesOtherHostsThatCannotRejoin(t *testing.T) {
 			require.Equal(t, c.want, repair.OthersInNeed())
 		})
 	}
+}
+
+func TestARepairNamesAHostThatHasLostItsConfiguration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := func(id string) *testHost { return handWritten(t, id, []string{"b", "c"}, inTerm(2, 2, 4)...) }
+		b := host("b")
+		b.loseFrames(operationAt(2, 2), 1) // the frame before this entry has the configuration
+		repair := Repair{Damaged: host("x").sourceDir(), Others: []SourceDir{b.sourceDir(), host("c").sourceDir()}}
+		require.Equal(t, []string{"b"}, repair.OthersInNeed())
+	})
 }
