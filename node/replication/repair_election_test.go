@@ -142,6 +142,32 @@ func TestARepairDoesNotRestoreAnEntryOfADeposedLeader(t *testing.T) {
 	})
 }
 
+// As above, but the replaced entry is the last one, and the checkpoint of a later segment confirms its index.
+func TestARepairDoesNotEndWithAnEntryOfADeposedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := handWritten(t, "a", threeVoters, slices.Concat(inTerm(2, 2, 3), inTerm(3, 3, 3))...)
+		journal, err := wal.Open(hostOn(t, a.disk), "journal", wal.DefaultConfig())
+		require.NoError(t, err)
+		require.NoError(t, journal.Group(handWrittenGroup).SetHardState(wal.HardState{Term: 3, Committed: 3}))
+		filler := journal.Group(handWrittenGroup + 1)
+		for index := uint64(1); index <= 6; index++ {
+			require.NoError(t, filler.Append([]wal.Entry{{Index: index, Term: 1, Data: make([]byte, 1<<20)}}))
+		}
+		require.NoError(t, journal.Close())
+		a.loseFrames(operationAt(3, 3), 1)
+
+		b := handWritten(t, "b", threeVoters, inTerm(2, 2, 3)...)
+		repair := Repair{Damaged: a.sourceDir(), Others: []SourceDir{b.sourceDir()}}
+		require.ErrorIs(t, repair.Plan()[0].SkipReason, ErrPossibleLoss)
+
+		c := handWritten(t, "c", threeVoters, slices.Concat(inTerm(2, 2, 2), inTerm(3, 3, 3))...)
+		repair.Others = append(repair.Others, c.sourceDir())
+		planned := repair.Plan()[0]
+		require.NoError(t, planned.SkipReason)
+		require.Equal(t, logEnd{term: 3, index: 3}, planned.plan.last)
+	})
+}
+
 func TestALostFrameCastsNoDoubtOnOtherElections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		entries := slices.Concat(inTerm(2, 2, 4), inTerm(3, 5, 7), inTerm(4, 8, 9))

@@ -100,7 +100,25 @@ func (j *Journal) findLostEnd() error {
 // KnowsEnd reports whether a journal from OpenStopped certainly knows where the group's log ends. If not, lost frames
 // may have held later entries of the group. As in normal recovery, an invalid frame at the very end of the journal
 // counts as a torn write, and not as a loss.
-func (j *Journal) KnowsEnd(group uint32) bool { return !j.hasUnknownLoss || j.endKnown[group] }
+func (j *Journal) KnowsEnd(group uint32) bool {
+	return !j.hasUnknownLoss || (j.endKnown[group] && !j.mayHaveReplacedLastEntry(group))
+}
+
+// mayHaveReplacedLastEntry reports whether lost records may have replaced the last entry of a group's log. A later
+// checkpoint would not reveal that, because it has only the entry's index. But it also has the group's term, which
+// would have risen.
+func (j *Journal) mayHaveReplacedLastEntry(group uint32) bool {
+	g := j.index.groups[group]
+	last, found := g.find(g.last())
+	if !found {
+		return false
+	}
+	if last.isHole() {
+		last = j.damaged[entryID{group: group, index: g.last()}] // its term is 0, because it cannot be trusted
+	}
+	followsLast := func(loss addressRange) bool { return addressOf(last.segment, int64(last.offset)) < loss.end }
+	return last.term < g.hardState.Term && slices.ContainsFunc(j.losses, followsLast)
+}
 
 // forgetEnds makes KnowsEnd return false for all groups. It is called when records are lost that could have belonged to
 // any group.
