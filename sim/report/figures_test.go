@@ -92,6 +92,18 @@ func TestTheTableSeparatesBeforeDuringAndAfter(t *testing.T) {
 	require.Regexp(t, `A after \| B no fault .* errors 0 2 0 \| 2 .* B is near`, oneLine(both.String()))
 }
 
+// The table would otherwise show more messages received than sent, with none repeated.
+func TestTheTableExplainsThatDeadLettersAreReceivedAgain(t *testing.T) {
+	const remark = "Consumers received 1 message again from another queue"
+	r := playedText(t, "zones 3")
+	record(r, linearizability.Send, "a", 7*time.Second, time.Millisecond, true)
+	record(r, linearizability.Receive, "a", 8*time.Second, time.Millisecond, true)
+	record(r, linearizability.Receive, "a", 9*time.Second, time.Millisecond, true)
+	require.NotContains(t, tableOf(t, r, ""), remark)
+	r.History[2].Queue = "dead"
+	require.Contains(t, tableOf(t, r, ""), remark)
+}
+
 func TestAMessageThatADiskStillHasIsUnavailableAndNotLost(t *testing.T) {
 	r := playedText(t, "10s wipe backend-1 backend-2 for 1s")
 	for body, host := range map[string]string{"a": "backend-3", "b": "backend-3", "c": "backend-1"} {

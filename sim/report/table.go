@@ -91,6 +91,10 @@ func (f *facts) remarks(g *figures) (lines []string) {
 		lines = append(lines, count(missed, "fault")+" did not happen: the targeted leader or holder did not exist at "+
 			"that time, or the faults had already ended.")
 	}
+	if len(r.History) > 0 && g.InSeveralQueues > 0 {
+		lines = append(lines, fmt.Sprintf(`Consumers received %s again from another queue, such as a dead-letter queue. `+
+			`That counts as "received" there, and not as "repeated".`, count(g.InSeveralQueues, "message")))
+	}
 	if len(r.History) > 0 && len(r.Network) > 0 {
 		lines = append(lines, "The table excludes topics, logs and pushes.")
 	} else if len(r.Network) > 0 {

@@ -46,6 +46,8 @@ type Run struct {
 	SendGaps, DeliveryGaps []Span
 	// These begin with the send of a message. They end with its delivery, or with the run.
 	Late, Repeated, Lost, Unavailable []Span
+	// InSeveralQueues is the number of messages that more than one queue has delivered, such as dead letters.
+	InSeveralQueues int
 }
 
 // Of measures one queue of a history, or all for "". end is the end of the run.
@@ -99,6 +101,9 @@ func (r *Run) addMessage(j *Journey, end int64, fate func(*linearizability.Opera
 	}
 	if j.Repeated() {
 		r.Repeated = append(r.Repeated, Span{sent, slices.Max(j.Arrivals)})
+	}
+	if len(j.queues) > 1 {
+		r.InSeveralQueues++
 	}
 	return first
 }
