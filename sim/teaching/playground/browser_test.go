@@ -2,6 +2,7 @@ package playground
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -132,6 +133,29 @@ func TestSettingsChangeOnlyWhatTheyName(t *testing.T) {
 	}
 }
 
+// The lines about single zones would win over the distance that the reader chooses.
+func TestTheChosenDistanceIsThatOfTheRun(t *testing.T) {
+	const distances = "zones 3\ndistance 40ms zone-1 from zone-2 zone-3\ndistance 20ms zone-3\n"
+	p := openStillCluster(t)
+	p.open(IndexFile + "#" + url.PathEscape(distances))
+	const chosen = "document.querySelector('[name=distance]')?.selectedOptions[0].text"
+	p.until(chosen)
+	require.Equal(t, "as in the scenario", p.ask(chosen))
+	p.choose("[name=distance]", "1")
+	p.until("location.hash.includes('1ms')")
+	require.Equal(t, "#zones 3\ndistance 1ms\n", p.ask("decodeURIComponent(location.hash)"))
+}
+
+// A new run with such a message could not start, and would replace the finished run with an error.
+func TestAnOwnMessageWithAControlCharacterIsNotSubmitted(t *testing.T) {
+	p := openStillCluster(t)
+	p.untilThereIs("#own input")
+	for text, isValid := range map[string]string{"a\tb": "false", "a\uffff": "false", `"a" #1 \ 山 🏔`: "true"} {
+		p.do(fmt.Sprintf("document.querySelector('#own input').value = %q", text))
+		require.Equal(t, isValid, p.ask("String(document.querySelector('#own input').checkValidity())"), text)
+	}
+}
+
 // Two runs can be compared only if the clients of a scenario that names no queue stay the same.
 func TestChoosingTheReplicationKeepsTheDefaultLoad(t *testing.T) {
 	const text = "# A title\nzones 2\n10s power zone-1 for ever\n"
@@ -175,11 +199,30 @@ func TestAnExperimentAfterOwnFaultsGetsANewRun(t *testing.T) {
 	}
 }
 
+// After "Lose a data center", a slow disk delays both queues, although it delays only one in a fresh cluster.
+func TestAnExperimentAfterAnotherGetsANewRun(t *testing.T) {
+	require.Empty(t, withoutCluster[[]int](t, `begin(3); leave(); begin(4); return restarts;`))
+	require.Equal(t, []int{5}, withoutCluster[[]int](t, `begin(3); answer(0); leave(); begin(4); return restarts;`))
+}
+
+// "The same message twice" sends messages for two seconds before its fault.
+func TestAnExperimentThatEndsBeforeItsFaultMentionsNone(t *testing.T) {
+	require.Equal(t, "No fault had taken effect yet.", withoutCluster[string](t, `
+		run.ask = () => ({ seen: { ...run.seen, Message: {}, Open: true }, periods: {} });
+		begin(6);
+		answer(0);
+		advance();
+		run.at += SECOND;
+		stopWatching();
+		return conclude(trial, '').facts;`))
+}
+
 // "One of three is left" says nothing about one host if the reader switches a second one on.
 func TestEndingAFaultDisturbsAnExperimentUntilItIsMeasured(t *testing.T) {
 	require.Equal(t, []string{"during", ""}, withoutCluster[[]string](t, `
 		return [null, { orders: {}, sensors: {} }].map((measured) => {
 			Faults.length = 0;
+			hasHadFaults = false;
 			begin(2);
 			answer(0);
 			Object.assign(trial, { measured, lasted: SECOND });

@@ -2,6 +2,8 @@
 
 const RESENT_AT = '8s'; // when a new run sends a message that the reader writes after the verdict
 
+const OWN_TEXT_PATTERN = String.raw`[^\p{Cc}\uFFFE\uFFFF]*`; // a scenario rejects these characters
+
 const EVENTS = {
   sent: (_, m) => `A producer sends it to ${m.Queue}`,
   synced: (host) => `${host} has it on disk`,
@@ -60,7 +62,8 @@ function sendOwn(event) {
 function ownMessage() {
   const queues = run.seen.Queues ?? [];
   return html`<form class="buttons" @submit=${sendOwn}>
-      <input name="text" required maxlength="200" placeholder="Your own message" aria-label="Your own message">
+      <input name="text" required maxlength="200" placeholder="Your own message" aria-label="Your own message"
+        pattern=${OWN_TEXT_PATTERN} title="Any text without control characters, such as tabs.">
       <label>to <select name="queue">${queues.map(({ Name }) => html`<option>${Name}</option>`)}</select></label>
       <button disabled=${run.phase !== 'running' && !run.verdict}>${run.verdict ? 'Send in a new run' : 'Send'}</button>
     </form><p role="alert">${sendFailure}</p>`;

@@ -11,8 +11,12 @@ function withLine(text, added, isReplaced = (_) => false) {
   return `${lines.toSpliced(end < 0 ? lines.length : end, 0, added).join('\n')}\n`;
 }
 
+// withDistance also replaces the distances of single zones and hosts, which would otherwise win.
 const withDistance = (text, milliseconds) =>
-  withLine(text, `distance ${milliseconds}ms`, (words) => words[0] === 'distance' && words.length === 2);
+  withLine(text, `distance ${milliseconds}ms`, (words) => words[0] === 'distance');
+
+const hasUnequalDistances = (text) =>
+  text.split('\n').map(wordsOf).some((words) => words[0] === 'distance' && words.length > 2);
 
 function withReplication(text, queue, mode) {
   const declares = (words) => words[0] === 'queue' && words[1] === queue;
@@ -49,6 +53,7 @@ function description() {
 function settings() {
   const { Hosts, Queues, Distance } = run.seen, apart = Distance / 1e6;
   const distances = [...new Set([...DISTANCES, apart])].sort((a, b) => a - b);
+  const isUnequal = hasUnequalDistances(run.text);
   const replication = ({ Name, Replication, NeedsLeader }) => html`<label>Replication of ${Name}
     <select name=${`replication of ${Name}`} disabled=${NeedsLeader}
       title=${NeedsLeader ? 'An order, and deliveries at most once or exactly once, need a leader.' : null}
@@ -58,7 +63,8 @@ function settings() {
   return html`<h2>Settings</h2><p class="soft">A change starts a new run.</p>
     <div class="settings">${new Set(Hosts.map((host) => host.Zone)).size < 2 ? '' : html`<label>Distance between data
       centers, one way <select name="distance" @change=${({ target }) => change(withDistance(run.text, target.value))}>
-        ${distances.map((ms) => html`<option value=${ms} .selected=${ms === apart}>${ms} ms</option>`)}
+        ${isUnequal ? html`<option disabled .selected=${true}>as in the scenario</option>` : ''}
+        ${distances.map((ms) => html`<option value=${ms} .selected=${!isUnequal && ms === apart}>${ms} ms</option>`)}
       </select></label>`}
     ${(Queues ?? []).map(replication)}</div>
     ${run.text === OWN_SCENARIO || run.verdict ? '' : html`<details><summary>The scenario</summary>

@@ -11,14 +11,16 @@ const CALM = 0.3 * SECOND; // an experiment begins when no send takes longer
 //   measured         what the experiment's told and shown get. It never changes, whatever the run does later
 //   disturbed        whether the reader has changed the faults 'during' the experiment, or added some 'after' it
 let trial = null;
-let hasOwnFaults = false; // the cluster may never recover from them
+// hasHadFaults says that the next experiment needs a new run. The cluster may never recover from the reader's faults,
+// and those of an experiment can still change the result of the next one after they have ended.
+let hasHadFaults = false;
 
 function openTrial(number) {
   trial = { number, answer: null, faults: [], lasted: null, complete: false, measured: null, disturbed: '' };
 }
 
 function noteOwnFault() {
-  hasOwnFaults = true;
+  hasHadFaults = true;
   if (trial) trial.disturbed ||= trial.measured ? 'after' : 'during';
 }
 
@@ -28,12 +30,11 @@ function noteOwnRepair() {
 
 function begin(number) {
   const { mistake = '' } = EXPERIMENTS[number];
-  const needsNewRun = hasOwnFaults || mistake !== run.mistake || run.text !== OWN_SCENARIO || run.phase !== 'running';
+  const needsNewRun = hasHadFaults || mistake !== run.mistake || run.text !== OWN_SCENARIO || run.phase !== 'running';
   if (needsNewRun) {
     restart({ experiment: number + 1 });
     return;
   }
-  if (trial) closeTrial();
   openTrial(number);
   setAddress(ownAddress({ experiment: number + 1 }));
   draw();
@@ -46,6 +47,7 @@ function answer(i) {
   const zone = run.seen.Hosts.find((host) => host.HasVIP)?.Zone ?? 0;
   const names = { $1: backends[0].Name, $2: backends[1].Name, $3: backends[2].Name, $zone: zone };
   Object.assign(trial, { answer: i, names });
+  hasHadFaults = true;
   setSpeed(EXPERIMENTS[trial.number].speed);
   run.alarm = { at: 0, ring: advance };
   draw();
@@ -130,7 +132,9 @@ function measureVerdict() {
 // conclude returns the index of the answer that a trial has shown, or null, and the sentences about it.
 function conclude({ number, answer: given, lasted, complete, measured, disturbed }, fates) {
   const e = EXPERIMENTS[number];
-  const facts = e.mistake ? fates : `In the ${seconds(lasted)} after the fault, ${e.told(measured)}`;
+  let facts = 'No fault had taken effect yet.';
+  if (e.mistake) facts = fates;
+  else if (lasted > 0) facts = `In the ${seconds(lasted)} after the fault, ${e.told(measured)}`;
   if (!complete) {
     return { shown: null, judgement: 'You ended the experiment early, so it does not answer the question.', facts };
   }
@@ -140,10 +144,10 @@ function conclude({ number, answer: given, lasted, complete, measured, disturbed
   const shown = e.shown(measured);
   if (shown === null) return { shown, judgement: 'This run does not answer the question. Try it again.', facts };
   if (shown !== e.usual) {
-    const usually = `Most runs give the answer “${e.answers[e.usual]}”. Earlier faults or chance can change that.`;
+    const usually = `Most runs give the answer “${e.answers[e.usual]}”. Chance can change that.`;
     return { shown, judgement: `In this run: ${e.answers[shown]}.`, facts: `${facts} ${usually}` };
   }
-  const judgement = given === shown ? 'You were right.' : `Not quite: ${e.answers[shown]}.`;
+  const judgement = given === shown ? 'You were right.' : `Not quite. The answer is “${e.answers[shown]}”.`;
   return { shown, judgement, facts, why: e.why };
 }
 
@@ -157,7 +161,7 @@ function experimentList() {
 function experiments() {
   if (!trial) return experimentList();
   const e = EXPERIMENTS[trial.number], next = EXPERIMENTS[trial.number + 1], running = run.phase === 'running';
-  const recovers = running && trial.answer === null && run.seen.Queues.some((queue) => queue.Slowest > CALM);
+  const warmsUp = running && trial.answer === null && run.seen.Queues.some((queue) => queue.Slowest > CALM);
   const spoiled = trial.answer === null && (trial.disturbed !== '' || run.verdict !== null);
   const result = trial.measured && conclude(trial, run.verdict?.Messages);
   const lookOf = (i) => {
@@ -167,9 +171,9 @@ function experiments() {
   };
   return html`<h2>${e.title}</h2><p>${explained(e.question)}</p>
     <div class="answers">${e.answers.map((text, i) => html`<button type="button" class=${lookOf(i)}
-      disabled=${trial.answer !== null || !running || recovers || spoiled}
+      disabled=${trial.answer !== null || !running || warmsUp || spoiled}
       @click=${() => answer(i)}>${text}</button>`)}</div>
-    ${recovers && !spoiled ? html`<p class="soft">The cluster is still recovering from the previous faults.</p>` : ''}
+    ${warmsUp && !spoiled ? html`<p class="soft">The cluster is still starting.</p>` : ''}
     ${spoiled ? html`<p>This experiment needs a running cluster without other faults. <button type="button"
       @click=${() => restart({ experiment: trial.number + 1 })}>Open it in a new run</button></p>` : ''}
     <div aria-live="polite">
