@@ -1,11 +1,11 @@
 package bugs_test
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/sim"
 	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
 )
@@ -39,17 +39,35 @@ func TestEveryFaultIsNeededByABug(t *testing.T) {
 	}
 }
 
-// TestTheCatalogueNeedsOnlyWhatSeedsDraw matters because a hunt passes over all other seeds.
-func TestTheCatalogueNeedsOnlyWhatSeedsDraw(t *testing.T) {
+// A hunt passes over the seeds that lack what a bug needs. If all of them do, it misses the bug without a single run.
+func TestTheHuntForEachBugRunsASeed(t *testing.T) {
+	const seedsMax = 1000
 	all, err := bugs.All()
 	require.NoError(t, err)
-	for seed := uint64(1); seed <= 1000 && len(all) > 0; seed++ {
-		has := scenario.Draw(seed).Features()
-		all = slices.DeleteFunc(all, func(b bugs.Bug) bool {
-			return !slices.ContainsFunc(b.Features, func(name string) bool { return !slices.Contains(has, name) })
-		})
-	}
+	drawn := map[uint64]*scenario.Scenario{}
 	for _, bug := range all {
-		t.Errorf("%s: no seed has all of %v", bug.Name, bug.Features)
+		hunt := sim.Hunt{Needs: bug.Needs, Features: bug.Features}
+		if bug.Scenario != "" {
+			named, err := scenario.Named(bug.Scenario)
+			require.NoError(t, err)
+			require.False(t, hunt.PassesOver(named), "%s needs what its scenario lacks", bug.Name)
+			continue
+		}
+		if bug.Seeds != "" && testing.Short() {
+			continue // drawing seeds of the other sizes takes seconds
+		}
+		first := uint64(1)
+		if bug.Seeds != "" {
+			first = scenario.Size(bug.Seeds).Seed(first)
+		}
+		for seed := first; ; seed++ {
+			require.Less(t, seed-first, uint64(seedsMax), "no seed has what %s needs", bug.Name)
+			if drawn[seed] == nil {
+				drawn[seed] = scenario.Draw(seed)
+			}
+			if !hunt.PassesOver(drawn[seed]) {
+				break
+			}
+		}
 	}
 }
