@@ -253,6 +253,28 @@ func TestOpenReportsAFullDisk(t *testing.T) {
 	require.NoError(t, j.Group(1).SetHardState(HardState{Term: 1}))
 }
 
+// A replica whose write never returns would stand still, even after the disk has free space again.
+func TestAWriteToAFullDiskReturns(t *testing.T) {
+	disk := memdisk.New()
+	cfg := smallConfig()
+	disk.SetCapacity(3 * cfg.SegmentBytes)
+	j := openOn(t, disk, cfg)
+	failure := make(chan error, 1)
+	go func() {
+		var err error
+		for index := uint64(1); err == nil; index++ {
+			err = j.Group(1).Append([]Entry{{Index: index, Data: make([]byte, 20000)}})
+		}
+		failure <- err
+	}()
+	select {
+	case err := <-failure:
+		require.ErrorIs(t, err, node.ErrDiskFull)
+	case <-time.After(30 * time.Second):
+		t.Fatal("the write is still waiting")
+	}
+}
+
 func TestAppendsGoOnOnceAFullDiskHasRoom(t *testing.T) {
 	disk := memdisk.New()
 	cfg := smallConfig()
