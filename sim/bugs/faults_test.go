@@ -53,11 +53,11 @@ func TestTheHuntForEachBugRunsASeed(t *testing.T) {
 			require.False(t, hunt.PassesOver(named), "%s needs what its scenario lacks", bug.Name)
 			continue
 		}
-		if bug.Seeds != "" && testing.Short() {
-			continue // drawing seeds of the other sizes takes seconds
-		}
 		first := uint64(1)
-		if bug.Seeds != "" {
+		if bug.Seeds != "" && testing.Short() {
+			// Drawing seeds of the other sizes takes seconds. Large seeds have other faults, but the same features.
+			hunt.Needs = nil
+		} else if bug.Seeds != "" {
 			first = scenario.Size(bug.Seeds).Seed(first)
 		}
 		for seed := first; ; seed++ {

@@ -172,12 +172,12 @@ func (r *repairer) runRepair(p *repair, folders []cluster.Folder, acceptLoss boo
 }
 
 // repairSecond repairs the host that was meant to rejoin, from the same old directories.
-func (r *repairer) repairSecond(p *repair, folders []cluster.Folder) {
+func (r *repairer) repairSecond(p *repair, dirs []cluster.Folder) {
 	p.isSecond = true
 	slices.Reverse(p.hosts[:])
-	slices.Reverse(folders[:len(p.hosts)])
+	slices.Reverse(dirs[:len(p.hosts)])
 	p.stop(p.hosts[0])
-	r.runRepair(p, folders, false)
+	r.runRepair(p, dirs, false)
 }
 
 // foldersAskedFor copies the folders of further hosts that a refusal names. The hosts stop for that.
