@@ -142,7 +142,8 @@ func (r *Replica) removeNow(ctx context.Context, name MemberName, index uint64) 
 }
 
 // awaitMajorityWithout waits for fresh responses from a quorum of the voters that will remain in the configuration c
-// after the removal. leaving is the voter that is to be removed.
+// after the removal. leaving is the voter that is to be removed. A response is fresh if its request was sent after the
+// wait began. A response that was already in flight may come from a voter that has died since.
 //
 // The check is needed because a removal takes effect as soon as it is appended. Suppose that only this replica and the
 // leaving voter are up, and that the removal cannot be committed. This replica cannot win an election, because it no
@@ -157,7 +158,7 @@ func (r *Replica) awaitMajorityWithout(ctx context.Context, c *Configuration, le
 		progress := r.currentRaft().transport.progress()
 		responding := 0
 		for _, name := range c.Voters {
-			if name == r.name || (name != leaving && progress[name].contact.After(began)) {
+			if name == r.name || (name != leaving && progress[name].aliveAt.After(began)) {
 				responding++
 			}
 		}

@@ -139,6 +139,37 @@ func TestARemovalNeedsTheVotersThatStay(t *testing.T) {
 	}
 }
 
+// A voter acknowledges an entry and dies. Its response reaches the leader after a removal has begun, but it does not
+// show that the voter is still up.
+func TestARemovalDoesNotCountAResponseThatWasInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newChangingCluster(t, 3)
+		leader := c.leader(t)
+		lost, needed := c.others(leader)
+		propose(t, leader, "a")
+		c.requireEqualStates(t, []string{"a"})
+		c.far.Store(true)
+		last := lost.replica.Status().LastIndex
+		proposed := make(chan error, 1)
+		go func() {
+			_, err := leader.propose("b")
+			proposed <- err
+		}()
+		eventually(t, "the voter has the entry", func() bool { return lost.replica.Status().LastIndex > last })
+		lost.stop()
+		began := time.Now()
+
+		err := leader.replica.Remove(t.Context(), needed.name(), anyConfiguration)
+
+		contact := leader.replica.currentRaft().transport.progress()[lost.name()].contact
+		require.True(t, contact.After(began), "the response must arrive during the removal")
+		require.ErrorIs(t, err, ErrChanged)
+		require.NoError(t, <-proposed)
+		require.Len(t, leader.replica.Configuration().Voters, 3)
+		propose(t, leader, "c")
+	})
+}
+
 // Two of three members are replaced, and then all start again. The third one asks the members before it takes part, so
 // it must not look for the two that are gone.
 func TestAStartAsksTheLatestMembers(t *testing.T) {

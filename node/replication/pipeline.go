@@ -192,7 +192,7 @@ func (a *pipelinedAppend) Response() *raft.AppendEntriesResponse {
 	}
 	t := a.transport
 	if err == nil {
-		err = t.finishAppend(a.id, a.req, a.resp, body, a.localAppend)
+		err = t.finishAppend(a.id, a.req, a.resp, body, a.start, a.localAppend)
 	}
 	rejectedInSameTerm := err == nil && !a.resp.Success && a.resp.Term == a.req.Term
 	if rejectedInSameTerm {
@@ -200,7 +200,7 @@ func (a *pipelinedAppend) Response() *raft.AppendEntriesResponse {
 		// append here. If Raft saw the rejection, it would send nothing until the next entry or until its CommitTimeout.
 		body, err = t.callWithClock(a.id, MethodAppend, t.appendTimeout(a.req), t.encodeAppend(a.id, a.req)...)
 		if err == nil {
-			err = t.finishAppend(a.id, a.req, a.resp, body, a.localAppend)
+			err = t.finishAppend(a.id, a.req, a.resp, body, a.start, a.localAppend)
 		}
 	}
 	if err != nil {

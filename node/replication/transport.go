@@ -68,6 +68,7 @@ type peerProgress struct {
 	match   uint64     // the last index the follower has acknowledged as stored
 	term    uint64     // the term in which the follower acknowledged match
 	contact time.Time  // when the follower last responded
+	aliveAt time.Time  // when the leader sent the latest request that the follower has responded to
 	space   SpaceState // how full the follower's disk is
 
 	heartbeats roundTripFilter // how long the latest heartbeats took
@@ -163,7 +164,7 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 		if err != nil {
 			return err
 		}
-		return t.finishAppend(id, req, resp, body, localAppend)
+		return t.finishAppend(id, req, resp, body, start, localAppend)
 	})
 	if err == nil && isHeartbeat(req) {
 		t.recordRoundTrip(MemberName(id), node.Since(t.groups.host.Clock, start))
@@ -243,7 +244,7 @@ func (t *transport) encodeAppend(id raft.ServerID, req *raft.AppendEntriesReques
 // finishAppend decodes the body of an append response into resp, and records the follower's progress. If the response
 // acknowledges entries, finishAppend first waits until the leader's own write, localAppend, is durable.
 func (t *transport) finishAppend(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
-	body []byte, localAppend *wal.Pending) error {
+	body []byte, sentAt time.Time, localAppend *wal.Pending) error {
 	space, err := decodeAppendResponse(body, resp)
 	if err != nil {
 		return fmt.Errorf("response of %s to an append: %w", id, err)
@@ -253,7 +254,7 @@ func (t *transport) finishAppend(id raft.ServerID, req *raft.AppendEntriesReques
 			return err
 		}
 	}
-	t.recordProgress(MemberName(id), req, resp, space)
+	t.recordProgress(MemberName(id), req, resp, sentAt, space)
 	// A term that is higher by only one needs no help, because the next election reaches it.
 	if resp.Term > req.Term+1 {
 		t.adoptTerm(id, resp.Term)
@@ -409,14 +410,17 @@ func (t *transport) matchIndex(id MemberName, term uint64) uint64 {
 	return 0
 }
 
-// recordProgress records a follower's response to an append: the time of contact, the match index, and how full the
-// follower's disk is.
+// recordProgress records a follower's response to an append that was sent at sentAt: the time of contact, the match
+// index, and how full the follower's disk is.
 func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
-	space SpaceState) {
+	sentAt time.Time, space SpaceState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[id]
 	p.contact = t.groups.host.Clock.Now()
+	if sentAt.After(p.aliveAt) { // a heartbeat can overtake an append
+		p.aliveAt = sentAt
+	}
 	p.space = space
 	if resp.Success {
 		match := req.PrevLogEntry
