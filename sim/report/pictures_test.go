@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/linearizability"
 	"chasqui/sim/outcome"
 )
 
@@ -80,4 +81,26 @@ func TestRowsAndQuantitiesAgreeOnAWaitingSend(t *testing.T) {
 	require.Equal(t, "1", all["queues with a slow send"])
 	require.Equal(t, "4 s", all["duration of cut"])
 	require.Equal(t, "1,002,030", grouped(1002030))
+}
+
+// Which queue recovers last depends on the timing of the run, so a lesson cannot rely on the scene of one queue's send.
+func TestASceneShowsWhenAllQueuesAcceptSends(t *testing.T) {
+	send := func(queue string, call, returned time.Duration) linearizability.Operation {
+		return linearizability.Operation{Kind: linearizability.Send, Queue: queue, Outcome: linearizability.OK,
+			Call: int64(call), Return: int64(returned)}
+	}
+	r := deposed() // its first fault begins at 3 s
+	r.Violations = nil
+	r.History = []linearizability.Operation{
+		send("mail", 2900*ms, 3010*ms), // began before the fault
+		send("orders", 3050*ms, 3100*ms),
+		send("orders", 3200*ms, 6000*ms), // has only begun to wait when mail recovers
+		send("mail", 3300*ms, 3400*ms),
+	}
+	require.Equal(t, []step{{at: 6 * time.Second, what: "All queues accept sends.", why: "The fault began 3.0 s ago."}},
+		gather(r).recoverySteps())
+	require.Contains(t, saidIn(Illustrate(Details{Queues: true, Recovery: true}, r), 0), "All queues accept sends.")
+
+	r.History = r.History[:3]
+	require.Empty(t, gather(r).recoverySteps(), "mail has acknowledged no send that began after the fault")
 }

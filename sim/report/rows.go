@@ -30,6 +30,8 @@ type Details struct {
 	LateDeletes, Calls bool
 	// Midway adds a scene in the middle of the first fault.
 	Midway bool
+	// Recovery adds a scene at the first moment after the first fault at which all queues accept sends.
+	Recovery bool
 }
 
 // Row is the state of one thing in a scene. All scenes of a run have the same rows.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/linearizability"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 )
@@ -185,6 +186,9 @@ func (p *pictured) addSteps(first *pictured) {
 		half := (p.spans[0].to - p.spans[0].from) / 2
 		added = append(added, step{at: p.spans[0].from + half, what: "The fault has lasted for " + tenths(half) + "."})
 	}
+	if p.details.Recovery {
+		added = append(added, p.recoverySteps()...)
+	}
 	last := len(p.steps) - 1
 	added = slices.DeleteFunc(added, func(s step) bool { return s.at >= p.steps[last].at })
 	p.steps = slices.Insert(p.steps, last, added...)
@@ -193,6 +197,42 @@ func (p *pictured) addSteps(first *pictured) {
 	if later := len(p.faultsBefore(p.end)) - len(p.faultsBefore(p.faultsUntil)); p != first && later > 0 {
 		p.steps[len(p.steps)-1].why += " This run also had " + count(later, "later fault") + ", not shown here."
 	}
+}
+
+// recoverySteps returns a step for the first moment at which each queue has acknowledged a send that began after the
+// first fault, and no slow or failing send is in progress. It returns no step if that never happens.
+func (f *facts) recoverySteps() []step {
+	fault := f.firstFault()
+	queues := map[string]bool{}
+	var acknowledged, troubled []*linearizability.Operation
+	for i := range f.result.History {
+		op := &f.result.History[i]
+		if op.Kind != linearizability.Send {
+			continue
+		}
+		queues[op.Queue] = true
+		if op.Outcome != linearizability.OK || time.Duration(op.Return-op.Call) >= longWait {
+			troubled = append(troubled, op)
+		}
+		if op.Outcome == linearizability.OK && time.Duration(op.Call) >= fault {
+			acknowledged = append(acknowledged, op)
+		}
+	}
+	slices.SortStableFunc(acknowledged, func(a, b *linearizability.Operation) int {
+		return cmp.Compare(a.Return, b.Return)
+	})
+	accepts := map[string]bool{}
+	for _, op := range acknowledged {
+		accepts[op.Queue] = true
+		inProgress := func(other *linearizability.Operation) bool {
+			return other.Call <= op.Return && op.Return < other.Return
+		}
+		if len(accepts) == len(queues) && !slices.ContainsFunc(troubled, inProgress) {
+			at := time.Duration(op.Return)
+			return []step{{at: at, what: "All queues accept sends.", why: "The fault began " + tenths(at-fault) + " ago."}}
+		}
+	}
+	return nil
 }
 
 // stormStep tells how busy the frontends are in the second of a retry storm.

@@ -155,10 +155,10 @@ var setups = []Lesson{
 		Scenario: "event-for-three-queues", Bug: "late-queue-forgotten", Rule: "drains",
 		Details: report.Details{Subscribers: true, Midway: true},
 	},
-	{Scenario: "two-backends-away", Details: report.Details{Queues: true, Midway: true}, Sides: []Side{
+	{Scenario: "two-backends-away", Details: report.Details{Queues: true, Midway: true, Recovery: true}, Sides: []Side{
 		{Title: "Three queues, and the same failure", Shows: "send to with-a-leader"},
 	}},
-	{Scenario: "asynchronous-loss", Details: report.Details{Message: true, Queues: true}, Sides: []Side{
+	{Scenario: "asynchronous-loss", Details: report.Details{Message: true, Queues: true, Recovery: true}, Sides: []Side{
 		{Title: "Three queues, and the same failure", Shows: "asynchronous accepted .* and [1-9][0-9]* of them were lost"},
 	}},
 	{Scenario: "cluster-away", Details: report.Details{Queues: true, Midway: true}, Sides: []Side{
