@@ -38,7 +38,7 @@ goflags:
 	@printenv GOFLAGS
 
 build: ## build bin/chasqui; DEBUG=1 for a debugger
-	@[ -e bin/chasqui ] || echo "The first build takes up to 3 minutes on two cores. Later ones take seconds."
+	@[ -e bin/chasqui ] || echo "The first build takes about 3 minutes on two cores. Later ones take seconds."
 	@.ci/progress "building bin/chasqui" $(GO_BUILD) -o bin/chasqui ./cmd/chasqui
 
 run: build ## build, then run the whole system in one process on 127.0.0.1:9324
