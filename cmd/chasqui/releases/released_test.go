@@ -30,13 +30,7 @@ var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a re
 
 // corrected has what is not as it was released, on purpose: what the test below calls missing, and the reason. Tell
 // users in docs/changelog.md.
-var corrected = map[string]string{
-	"chasqui export -o json: .queues[].left_out string": "it was undocumented, and never printed",
-	"chasqui export -o json: .leaderless_left_out bool": "it was undocumented, and always false",
-	"problem limit-ahead":                               "it was reported only below level 11",
-	"chasqui msg peek --read: default 100000":           "a search of a longer queue missed messages",
-	"chasqui status -o json: .metadata[].error string":  "it was an undocumented copy of .metadata[].reason",
-}
+var corrected = map[string]string{}
 
 // needs ends the names of lines that say what must be given. It may become less, and not more.
 const needs = " needs"

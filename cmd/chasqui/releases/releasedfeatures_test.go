@@ -54,6 +54,7 @@ const (
 	sinceCaps     = 10 // also removals of messages, and evicted bodies
 	sinceBalances = 11 // the counts of where messages went
 	sinceBatches  = 12 // the batch size of pushes
+	sinceKept     = 13 // kept messages, archives, takes, reservations, compression, splits on disk and passphrases
 )
 
 // recordedFeatures is what a release was given, and what it reported. Recordings are never rewritten, so a check that
@@ -177,6 +178,12 @@ func checkFeatures(d *drill.Drill, c featureClient, log *nodetest.Output) {
 
 // allowIntendedChanges edits what the release reported, where later versions differ on purpose.
 func (f *recordedFeatures) allowIntendedChanges() {
+	if f.Level >= sinceKept {
+		// The checks use the keys themselves. The digest of the catalog covers the recorded uses.
+		for _, key := range f.Settings["key ls"].(map[string]any)["keys"].([]any) {
+			delete(key.(map[string]any), "last_used")
+		}
+	}
 	if f.Level == 1 {
 		// A digest is the hash of a snapshot, and the slots' snapshots of that release have a format that is only read.
 		delete(f.Replay.Digests, "slot-0")
@@ -208,7 +215,11 @@ func requireRecordedState(t *testing.T, f *recordedFeatures, name string) {
 		sinceUsers:  {"fold", "unfold", "seek", "migrate", "bring", "withhold"},
 		sinceTopics: {"schedule"},
 		sinceRoles:  {"fetch", "bill"},
-		sinceCaps:   {"remove", "evict"},
+		sinceCaps:   {"evict"},
+		sinceKept:   {"take", "reserve", "erase", "divide", "split"},
+	}
+	if f.Level < sinceKept { // later releases use a take
+		kindsSince[sinceCaps] = append(kindsSince[sinceCaps], "remove")
 	}
 	for since, kinds := range kindsSince {
 		if f.Level >= since {
@@ -428,6 +439,7 @@ func (c featureClient) settings() map[string]any {
 		sinceUsers:  {"queue ls --deleted", "account ls", "user ls", "key ls", "vip ls", "audit"},
 		sinceTopics: {"schedule ls --queue reminders"},
 		sinceRoles:  {"role ls"},
+		sinceKept:   {"msg peek kept --deleted -n 100", "msg peek kept.fifo --deleted -n 100"},
 	}
 	for since, commands := range commandsSince {
 		for _, command := range commands {

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -246,8 +247,12 @@ func (r *featureRecorder) useFeatures() {
 		{sinceRoles, r.useRoles},
 		{sinceRoles, r.useSourcesAndWebhooks},
 		{sinceCaps, r.useCapsAndRemovals},
+		{sinceKept, r.useKeptMessages},
+		{sinceKept, r.useTakesAndReservations},
+		{sinceKept, r.useSecrets},
 		{1, r.awaitExpiries},
 		{1, r.useDeduplication},
+		{sinceKept, r.useArchivesAndSplits},
 		{sinceUsers, r.useMigrationsAndBackups},
 	}
 	for _, step := range steps {
@@ -368,7 +373,9 @@ func (r *featureRecorder) useStandardQueues() {
 	tags := map[string]string{"team": "shop", "chasqui:DeletionProtection": "true"}
 	_, err = r.sqs().TagQueue(r.t.Context(), &sqs.TagQueueInput{QueueUrl: r.url("protected"), Tags: tags})
 	require.NoError(r.t, err)
-	r.set("protected", "MessageRetentionPeriod=172800")   // ProtectedRetention
+	if r.features.Level < sinceKept { // ProtectedRetention: later releases reject this
+		r.set("protected", "MessageRetentionPeriod=172800")
+	}
 	r.set("protected", "ChasquiDeletionProtection=false") // AttributeTags
 
 	r.create("purged")
@@ -722,6 +729,96 @@ func (r *featureRecorder) useCapsAndRemovals() {
 	r.create("evicted")
 	r.send("evicted", 40)
 	r.hold("evicted", 36, hourSeconds)
+}
+
+func (r *featureRecorder) useKeptMessages() {
+	for _, queue := range []string{"kept", "kept.fifo"} {
+		r.create(queue, "ChasquiKeepDeleted=259200")
+		r.send(queue, 40)
+		r.consume(queue, 12)
+	}
+	r.run("msg replay kept.fifo --since 1h --yes")
+	r.awaitVisible("kept.fifo", 40)
+	r.consume("kept.fifo", 5)
+	delete(r.given, "kept.fifo")
+
+	r.run("queue purge kept --deleted --yes") // ErasedBytes
+	removed := r.hold("kept", 1, hourSeconds)[0]
+	r.run("msg remove kept " + *removed.MessageId)
+	r.run("msg remove kept " + *removed.MessageId + " --deleted")
+	r.consume("kept", 3)
+	r.run("queue purge kept --yes")
+	r.given["kept"] = nil
+	r.send("kept", 2)
+}
+
+func (r *featureRecorder) useTakesAndReservations() {
+	// A message leaves the middle of a segment, and its body is long enough to be compressed.
+	r.create("taken")
+	r.send("taken", 30)
+	var sent *sqs.SendMessageOutput
+	for _, word := range []string{"stays ", "leaves "} {
+		var err error
+		body := strings.Repeat(word, 300)
+		sent, err = r.sqs().SendMessage(r.t.Context(), &sqs.SendMessageInput{QueueUrl: r.url("taken"), MessageBody: &body})
+		require.NoError(r.t, err)
+	}
+	r.given["taken"] = append(r.given["taken"], strings.Repeat("stays ", 300))
+	r.send("taken", 30)
+	time.Sleep(2 * time.Second) // the backlog is spilled
+	r.run("msg remove taken " + *sent.MessageId)
+
+	// The leader reserves messages for a queue that gets many receives at once.
+	const consumers, messagesEach = 32, 4
+	r.create("busy")
+	r.send("busy", consumers*messagesEach+10)
+	delete(r.given, "busy")
+	client := r.sqs()
+	var group sync.WaitGroup
+	for range consumers {
+		group.Go(func() {
+			for range messagesEach {
+				got, err := client.ReceiveMessage(r.t.Context(),
+					&sqs.ReceiveMessageInput{QueueUrl: r.url("busy"), WaitTimeSeconds: 5})
+				if !assert.NoError(r.t, err) || !assert.Len(r.t, got.Messages, 1) {
+					return
+				}
+				_, err = client.DeleteMessage(r.t.Context(),
+					&sqs.DeleteMessageInput{QueueUrl: r.url("busy"), ReceiptHandle: got.Messages[0].ReceiptHandle})
+				assert.NoError(r.t, err)
+			}
+		})
+	}
+	group.Wait()
+}
+
+func (r *featureRecorder) useSecrets() {
+	// SealedPushURLs: the token is stored in plain text.
+	r.create("tokened", "ChasquiPushUrl=http://"+r.features.Addresses.Application+"/hook?token=recorded")
+	require.NoError(r.t, os.WriteFile(filepath.Join(r.root, "passphrase"), []byte("the words of a recording"), 0o600))
+	r.run("keyring set-passphrase data/keyring --passphrase passphrase")
+}
+
+func (r *featureRecorder) useArchivesAndSplits() {
+	r.create("archived.fifo")
+	r.run(`topic create history.fifo -a ContentBasedDeduplication=true -a ArchivePolicy={"MessageRetentionPeriod":"30"}`)
+	r.run("topic subscribe history.fifo archived.fifo --raw")
+	r.given["archived.fifo"] = []string{"first", "second"}
+	for _, body := range r.given["archived.fifo"] {
+		r.run("topic publish history.fifo " + body + " --group customer")
+	}
+	r.awaitVisible("archived.fifo", 2)
+
+	// The two halves of the split share the segments of the backlog.
+	r.create("split.fifo", "DeduplicationScope=messageGroup")
+	r.send("split.fifo", 60)
+	time.Sleep(2 * time.Second)
+	r.run("queue grow split.fifo --partition 0")
+
+	// ScopeChanges: the change has no effect on the queue.
+	r.create("rescoped.fifo")
+	r.send("rescoped.fifo", 3)
+	r.set("rescoped.fifo", "DeduplicationScope=messageGroup")
 }
 
 func (r *featureRecorder) useDeduplication() {
