@@ -25,6 +25,4 @@
 //
 // Package backend/partitions is one layer above, and reaches all partitions of a queue. Package backend/server is the
 // server side, and backend/queue is the state machine that executes the commands.
-//
-// level12.go has what only a rolling upgrade from the last release needs.
 package backend

@@ -96,13 +96,7 @@ func (q *ScanRequest) Fields(f *msgpack.Fields) {
 // Scan returns one page of the messages of a partition, without receiving them.
 func (r reader) Scan(ctx context.Context, slot uint16, id queue.PartitionID,
 	query *queue.ScanQuery) (*queue.ScanPage, error) {
-	if query.After.LogSeq != peekPosition && !r.client.leaderIsOld(slot) {
-		page, err := callMethod(ctx, r, ScanRPC, slot, &ScanRequest{slot, id, *query})
-		if !isUnknownMethod(err) {
-			return page, err
-		}
-	}
-	return r.scanByPeek(ctx, slot, id, query)
+	return callMethod(ctx, r, ScanRPC, slot, &ScanRequest{slot, id, *query})
 }
 
 // GroupsRequest asks for the statistics of up to MaxCount message groups of a partition.

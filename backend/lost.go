@@ -2,12 +2,10 @@ package backend
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"time"
 
 	"chasqui/backend/queue"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -71,16 +69,11 @@ type LostSegment struct {
 	PossibleHolders []string
 	// Found has the readable messages, if the request named this segment. Their checksum could not be verified.
 	Found []queue.Peeked
-	// Unpaged is true if the list comes from a host below feature.LostPages, and so may lack other lost segments. It is
-	// not encoded.
-	Unpaged bool
 }
 
 const (
-	// LostPageMax is the largest number of segments in one response, and unpagedMax that for a caller below
-	// feature.LostPages.
+	// LostPageMax is the largest number of segments in one response.
 	LostPageMax = 1024
-	unpagedMax  = 16
 	// holdersMax bounds the length of LostSegment.PossibleHolders, generously: a slot has at most five members, even while
 	// replicas move.
 	holdersMax = 16
@@ -106,15 +99,23 @@ func (l *LostSegment) Fields(f *msgpack.Fields) {
 	nestedMessagesField(f, &l.Found)
 }
 
-// nestedMessagesField writes or reads messages as a byte string that contains an encoded PeekResponse.
+// nestedMessagesField writes or reads messages as a byte string that contains an encoded messageList.
 func nestedMessagesField(f *msgpack.Fields, messages *[]queue.Peeked) {
-	nested := PeekResponse{*messages}
+	nested := messageList(*messages)
 	body := msgpack.Encode(&nested)
 	f.Bytes(&body, math.MaxInt) // when f reads, this replaces body
 	if f.Reads() && f.Err() == nil {
 		f.Fail(msgpack.Decode(body, &nested)) // does nothing if the error is nil
-		*messages = nested.Found
+		*messages = nested
 	}
+}
+
+// messageList is a sequence of messages. After decoding, they share memory with its bytes.
+type messageList []queue.Peeked
+
+// Fields writes or reads the list.
+func (l *messageList) Fields(f *msgpack.Fields) {
+	msgpack.Rest(f, (*[]queue.Peeked)(l), func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
 }
 
 // LostResponse is the response of LostRPC.
@@ -124,30 +125,10 @@ type LostResponse struct {
 	Next uint64
 }
 
-// Fields writes or reads the response: the list of segments, and from feature.LostPages on the value Next after it.
+// Fields writes or reads the response.
 func (a *LostResponse) Fields(f *msgpack.Fields) {
-	if !f.ReaderKnows(feature.LostPages) {
-		first := a.Segments[:min(len(a.Segments), unpagedMax)]
-		msgpack.Records(f, &first, unpagedMax)
-		return
-	}
 	msgpack.Records(f, &a.Segments, LostPageMax)
-	if !f.Reads() {
-		f.Uint64(&a.Next)
-		return
-	}
-	var rest []uint64
-	msgpack.Rest(f, &rest, (*msgpack.Fields).Uint64)
-	switch len(rest) {
-	case 0:
-		for i := range a.Segments {
-			a.Segments[i].Unpaged = true
-		}
-	case 1:
-		a.Next = rest[0]
-	default:
-		f.Fail(fmt.Errorf("%d values follow the lost segments, 1 expected", len(rest)))
-	}
+	f.Uint64(&a.Next)
 }
 
 // LostSegments describes one lost segment of a partition, with its readable messages. If segment is AllSegments, it

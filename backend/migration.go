@@ -17,9 +17,8 @@ import (
 const (
 	MethodMigrate rpc.Method = 72
 	// MethodLoad returns a Load. Its request is the number of the slot, in two bytes.
-	MethodLoad    rpc.Method = 73
-	MethodRefresh rpc.Method = 74
-	// MethodPrepareSplit exists from feature.SplitsOnDisk on.
+	MethodLoad         rpc.Method = 73
+	MethodRefresh      rpc.Method = 74
 	MethodPrepareSplit rpc.Method = 95
 )
 
@@ -168,18 +167,18 @@ func GetLoad(ctx context.Context, client *rpc.Client, address string, slot uint1
 	return *load, err
 }
 
-// RefreshResponse says whether the partition is ready for another split, below feature.SplitsOnDisk.
-type RefreshResponse struct{ Splittable bool }
+// RefreshResponse has no content.
+type RefreshResponse struct{}
 
-// Fields writes or reads the response.
-func (r *RefreshResponse) Fields(f *msgpack.Fields) { f.Bool(&r.Splittable) }
+// Fields writes or reads the response. It is one unused value, without which hosts of level 13 cannot decode it.
+func (*RefreshResponse) Fields(f *msgpack.Fields) { f.Bool(new(bool)) }
 
 // Refresh makes the host at address, which should be the slot's leader, apply the latest settings of a queue to the
-// partition m.Partition. If the settings have more partitions than before, the partition is split now. Refresh reports
-// whether it could be split again immediately. The call can be retried after an error.
-func Refresh(ctx context.Context, client *rpc.Client, address string, m Migration) (splittable bool, err error) {
-	response, err := callMethodAt(ctx, client, address, RefreshRPC, &m)
-	return response.Splittable, err
+// partition m.Partition. If the settings have more partitions than before, the partition is split now. The call can be
+// retried after an error.
+func Refresh(ctx context.Context, client *rpc.Client, address string, m Migration) error {
+	_, err := callMethodAt(ctx, client, address, RefreshRPC, &m)
+	return err
 }
 
 // SplitProgress says whether a partition is ready for a split. It is zero if so.

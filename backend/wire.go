@@ -24,7 +24,7 @@ const (
 	MethodStats rpc.Method = 62
 	// MethodHistory: slot(2) partition(10) messageID(16) [historyMark(1)] -> events. Package history encodes the events.
 	// Every replica responds, not only the leader.
-	// With feature.ForwardedHistory, it also finds the IDs of messages by their prefixes:
+	// It also finds the IDs of messages by their prefixes:
 	// slot(2) partition(10) zero(16) forwardedMark(1) prefix(11)... -> messageID(16)...
 	MethodHistory rpc.Method = 70
 )

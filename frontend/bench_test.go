@@ -105,7 +105,7 @@ func sealed(b *testing.B, keys *encryption.DataKeys, record *catalog.Queue, resu
 	for i := range result.Messages {
 		m := &result.Messages[i]
 		m.DataKey = encrypter.DataKey()
-		m.Body, _ = encrypter.Encrypt(&encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)}, true)
+		m.Body, _ = encrypter.Encrypt(&encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)})
 	}
 }
 

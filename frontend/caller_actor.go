@@ -4,23 +4,13 @@ import (
 	"cmp"
 	"net"
 
-	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // A queue remembers who has received a message last if it has a dead-letter queue, and who has deleted a message if it
 // keeps deleted messages (backend/queue/trail.go). This file names the sender of a request for that.
-
-// actorOf returns the partitions.Caller.Actor of a request.
-func (s *Server) actorOf(state *requestState) partitions.Actor {
-	if s.records.Level() < feature.KeptMessages {
-		return nil
-	}
-	return state
-}
 
 // ReportsFailure implements partitions.Actor.
 func (state *requestState) ReportsFailure() bool { return state.failure != "" }

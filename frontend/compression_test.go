@@ -10,7 +10,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/frontendtest"
-	"chasqui/node/level/feature"
 )
 
 // lastSend returns the first message of the latest send that has reached a partition.
@@ -28,18 +27,15 @@ func (w *world) lastSend() (send queue.Send) {
 func TestBodiesAreCompressedUnlessTheQueueHasItsOwnKey(t *testing.T) {
 	body := strings.Repeat(`{"item":"ñandú"}`, 6000)
 	for name, test := range map[string]struct {
-		key   string
-		level int64
-		want  bool
+		key  string
+		want bool
 	}{
-		"by default":              {"", feature.Compression, true},
-		"with the key of SQS":     {"alias/aws/sqs", feature.Compression, true},
-		"with its own key":        {"alias/orders", feature.Compression, false},
-		"until the level is high": {"", feature.Compression - 1, false},
+		"by default":          {"", true},
+		"with the key of SQS": {"alias/aws/sqs", true},
+		"with its own key":    {"alias/orders", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			w.Agreed.Store(test.level)
 			s := w.frontend(t)
 			var attributes []string
 			if test.key != "" {
@@ -62,7 +58,6 @@ func TestBodiesAreCompressedUnlessTheQueueHasItsOwnKey(t *testing.T) {
 
 func TestABodyThatIsStoredAsJSONArrivesUnchangedInEveryProtocol(t *testing.T) {
 	w := newWorld(t)
-	w.Agreed.Store(feature.Compression)
 	s := w.frontend(t)
 	url := s.Create("q")
 	const escaped = `{\"caf\u00e9\":\"some text between the escapes\"}\n`

@@ -213,8 +213,6 @@ func apiErrorOf(err error) *apierror.Error {
 		return apiErrorOf(apierror.InvalidAttribute(invalidErr.Attribute, invalidErr.Reason))
 	case errors.Is(err, partitions.ErrChanged):
 		return apierror.ErrNotDone // the queue has changed again during the retry
-	case errors.Is(err, backend.ErrUpgrading):
-		return apierror.NotCarriedOut("The request was not carried out: " + backend.ErrUpgrading.Error() + ".")
 	case errors.Is(err, partitions.ErrOverloaded):
 		return errOverloaded
 	case errors.Is(err, partitions.ErrTooManySchedules):

@@ -138,7 +138,7 @@ func (s *Server) ServeTake(ctx context.Context, peer rpc.Peer,
 	actor := &catalog.Actor{Operator: cmp.Or(call.Operator, peer.ID), Host: peer.ID}
 	name := "operator " + actor.Operator
 	client := s.partitions.For(partitions.Caller{
-		Actor: s.actorOf(&requestState{worker: name, failure: failureOfTake(call.Request, name)}),
+		Actor: &requestState{worker: name, failure: failureOfTake(call.Request, name)},
 	}, s.records)
 	t := &taker{server: s, actor: actor, client: client, record: record, request: call.Request}
 	return t.run(ctx)

@@ -166,7 +166,7 @@ func (t *taker) destinationOf(ctx context.Context, item *takeItem) (*destination
 			"or subscription")
 	case d.copies && (d.record.LogID != 0 || catalog.BelongsToTopic(target.Name)):
 		return nil, peek.Refusal("a copy cannot be sent to just one consumer group or subscription, and " + t.record.Name +
-			" cannot move messages, because it is leaderless or the cluster's upgrade is not complete")
+			" cannot move messages, because it is leaderless")
 	}
 	return d, nil
 }
@@ -281,7 +281,7 @@ func (t *taker) lookUpDestination(ctx context.Context, target queue.Target) (*de
 			return &destination{refusal: err}, nil
 		}
 	}
-	canMove := t.hasTakeCommand() && record.HasLeader() && record.Account == t.record.Account
+	canMove := t.record.HasLeader() && record.HasLeader() && record.Account == t.record.Account
 	d := &destination{record: record, copies: !canMove}
 	if err := t.measureDestination(ctx, d); err != nil {
 		return nil, err
@@ -334,7 +334,7 @@ func (t *taker) copyAndDelete(ctx context.Context, batch []takeItem) error {
 }
 
 func (t *taker) deleteCopied(ctx context.Context, item *takeItem) (queue.Code, error) {
-	if !t.hasTakeCommand() {
+	if !t.record.HasLeader() {
 		return t.removeOne(ctx, item)
 	}
 	take := &queue.Take{Action: queue.TakeDelete, Messages: []queue.Chosen{{Seq: item.Seq, MessageID: item.MessageID}}}

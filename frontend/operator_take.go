@@ -15,7 +15,6 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // A take deletes or moves messages that a scan has found, even while a consumer holds them. This file reads the
@@ -345,7 +344,7 @@ func (t *taker) takeBatch(ctx context.Context, batch []takeItem) error {
 	if batch[0].destination.getsCopies() {
 		return t.copyAndDelete(ctx, batch)
 	}
-	if !t.hasTakeCommand() {
+	if !t.record.HasLeader() {
 		return t.removeOneByOne(ctx, batch)
 	}
 
@@ -367,11 +366,6 @@ func (t *taker) takeBatch(ctx context.Context, batch []takeItem) error {
 	return err
 }
 
-// hasTakeCommand reports whether the queue's partitions know queue.KindTake.
-func (t *taker) hasTakeCommand() bool {
-	return t.record.HasLeader() && t.server.records.Level() >= feature.Takes
-}
-
 // setOutcome records the result of the command that takes a message.
 func (item *takeItem) setOutcome(code queue.Code, err error) {
 	switch {
@@ -388,7 +382,7 @@ func (item *takeItem) setOutcome(code queue.Code, err error) {
 	}
 }
 
-// removeOneByOne deletes or dead-letters messages without queue.KindTake: in a leaderless queue, and at level 12.
+// removeOneByOne deletes messages of a leaderless queue, which has no queue.KindTake.
 func (t *taker) removeOneByOne(ctx context.Context, batch []takeItem) error {
 	for i := range batch {
 		item := &batch[i]
@@ -397,19 +391,11 @@ func (t *taker) removeOneByOne(ctx context.Context, batch []takeItem) error {
 		if err != nil {
 			return err
 		}
-		if code == queue.HandleExpired && item.Receive == 0 && t.record.HasLeader() {
-			*item.outcome = peek.Outcome{Status: peek.Refused, Reason: "the message has just been received, or the cluster " +
-				"cannot remove it until its upgrade is complete; see chasqui status"}
-		}
 	}
 	return nil
 }
 
 func (t *taker) removeOne(ctx context.Context, item *takeItem) (queue.Code, error) {
-	deadLetter := t.request.Action == peek.DeadLetter
-	if t.record.HasLeader() && (deadLetter || item.State == queue.StateInFlight) {
-		return t.client.Remove(ctx, t.record, item.Partition, queue.Remove{Seq: item.Seq, DeadLetter: deadLetter})
-	}
 	handle := partitions.Handle{Partition: item.Partition, Handle: item.ToDelete}
 	if item.State == queue.StateInFlight {
 		handle.Handle = item.Handle() // only the consumer's own handle deletes a message in flight

@@ -16,7 +16,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -193,8 +192,5 @@ func (t *traceCluster) History(ctx context.Context, slot uint16, partition queue
 
 func (t *traceCluster) ForwardedIDs(ctx context.Context, record *catalog.Queue,
 	prefixes []queue.ForwardedPrefix) ([][16]byte, error) {
-	if t.server.records.Level() < feature.ForwardedHistory {
-		return nil, nil
-	}
 	return t.server.partitions.ForwardedIDs(ctx, record, prefixes)
 }

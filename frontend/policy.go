@@ -9,7 +9,6 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file validates the access policy that a client sets on a queue or a topic, and converts between its stored form
@@ -140,9 +139,6 @@ func addDeletedUsers(uniqueIDs map[catalog.IdentityID]string, stored *policy.Pol
 func (s *Server) checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.IdentityID]string) error {
 	if err := added.Refusal(); err != nil {
 		return invalidPolicy(err)
-	}
-	if added.NamesSessions() && s.records.Level() < feature.SessionPrincipals {
-		return invalidPolicy(errors.New("a policy can name a session only after all hosts have been upgraded"))
 	}
 	for _, p := range added.Principals() {
 		_, exists := uniqueIDs[catalog.IdentityID{Account: p.Account, User: p.User}]

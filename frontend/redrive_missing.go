@@ -6,21 +6,16 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file reports a missing dead-letter queue only if nothing else is wrong with a request. Our tools rely on that
 // (catalog.MissingTarget).
 
 // deferMissingTarget is called for a RedrivePolicy whose dead-letter queue does not exist. It changes the patch so that
-// the catalog will reject it, or returns the error at once if some hosts are too old for that.
-func (s *Server) deferMissingTarget(c *caller, patch *catalog.Patch) error {
+// the catalog will reject it.
+func (c *caller) deferMissingTarget(patch *catalog.Patch) {
 	c.policyWithoutTarget = patch.Values.RedrivePolicy
-	if s.records.Level() < feature.MissingTargetLast {
-		return c.missingTargetError()
-	}
 	patch.Values.RedrivePolicy = catalog.MissingTarget
-	return nil
 }
 
 func (c *caller) missingTargetError() error {

@@ -182,7 +182,8 @@ func (s *Server) checkRedriveTarget(ctx context.Context, c *caller, name string,
 		if strings.HasSuffix(deadLetter.Name, fifoSuffix) != fifo && !acceptsStandard {
 			return invalid("Dead-letter queue must be same type of queue as the source.")
 		}
-		return s.deferMissingTarget(c, patch)
+		c.deferMissingTarget(patch)
+		return nil
 	case err != nil:
 		return fmt.Errorf("look up the dead-letter queue: %w", err)
 	case record.LogID != 0:

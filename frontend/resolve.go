@@ -48,7 +48,7 @@ func (s *Server) partitionsFor(state *requestState, record *catalog.Queue) *part
 		Call:      backend.Call{Request: state.binaryRequestID, PerSecond: s.partitionRate(record), LongPoll: state.longPoll},
 		Timing:    &state.deleteTiming,
 		Authorize: state.reauthorize,
-		Actor:     s.actorOf(state),
+		Actor:     state,
 	}
 	if state.needsAuthorization() { // a request that needs no authorization is billed to the queue's owner
 		caller.Payer = payerOf(state)

@@ -14,7 +14,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // This file has SendMessage and SendMessageBatch. They validate messages against the queue's record (its entry in the
@@ -309,7 +308,7 @@ func deduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 // earlier send by its plain ID. So during this time, send.PlaintextDedupID has the plain ID too.
 func (s *Server) encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
 	send.DataKey = encrypter.DataKey()
-	send.Body, send.Compressed = encrypter.Encrypt(m, s.records.Level() >= feature.Compression)
+	send.Body, send.Compressed = encrypter.Encrypt(m)
 	if m.DeduplicationID != "" {
 		send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(m.DeduplicationID)
 	}

@@ -68,7 +68,7 @@ func (c *Client) RestorableQueues(ctx context.Context, account, prefix string) (
 }
 
 // DeletedQueue returns the last record of the most recently deleted queue of a name, while it can be restored and no
-// other queue has the name. It needs feature.DeliveryToDeleted. Errors: ErrNoSuchQueue, ErrUnavailable.
+// other queue has the name. Errors: ErrNoSuchQueue, ErrUnavailable.
 func (c *Client) DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error) {
 	q, err := c.callForQueue(ctx, MethodDeletedQueue, msgpack.Encode(&QueueKey{Account: account, Name: name}))
 	if err != nil {

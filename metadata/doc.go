@@ -37,7 +37,7 @@
 //
 // # Conventions
 //
-// The feature level is the protocol version on which all hosts have agreed. A constant such as feature.ClockJumps is
+// The feature level is the protocol version on which all hosts have agreed. A constant such as feature.ErasedBytes is
 // the level from which a feature, or a field of a message, may be used.
 //
 // A Fields method both encodes and decodes a message (package node/msgpack). Its call of Begin takes the number of

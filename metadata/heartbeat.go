@@ -35,8 +35,7 @@ type HeartbeatInfo struct {
 	// Problems are the host's current health problems.
 	Problems hoststatus.Problems
 	Vitals   hoststatus.Vitals
-	// ClockMs is the host's wall clock, in ms since 1970. A host of level 12 sends 0 until it knows the
-	// cluster's level.
+	// ClockMs is the host's wall clock, in ms since 1970.
 	ClockMs int64
 }
 

@@ -87,12 +87,9 @@ func (h *HostKeys) Fields(f *msgpack.Fields) {
 	}
 }
 
-// withFormer is the body of MethodListHosts. A host of level 12 omits HostKeys.Former if the body is empty.
-const withFormer = "former"
-
 // HostKeys returns all keys of hosts and operators, and the open invitations. Error: ErrUnavailable.
 func (c *Client) HostKeys(ctx context.Context) (*HostKeys, error) {
-	keys, err := callAndDecode[HostKeys](ctx, c, MethodListHosts, []byte(withFormer))
+	keys, err := callAndDecode[HostKeys](ctx, c, MethodListHosts, nil)
 	if err != nil {
 		return nil, fmt.Errorf("list the keys of hosts: %w", err)
 	}

@@ -8,7 +8,7 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// This file has the requests about what access keys were used for. They need the level feature.KeyUses.
+// This file has the requests about what access keys were used for.
 
 // NoteKeyUses stores up to catalog.NotedUsesMax uses. It may be repeated after any error.
 func (c *Client) NoteKeyUses(ctx context.Context, uses []catalog.KeyUse) error {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -33,25 +32,20 @@ type LogoutStore struct {
 	host   node.Host
 	caller Caller
 	hosts  Hosts
-	cache  *Cache
 	// caughtUp is false if Known may lack logouts that heartbeats will not bring.
 	caughtUp atomic.Bool
 	// failedAt is when CatchUp has last failed, or nil.
 	failedAt atomic.Pointer[time.Time]
 }
 
-// NewLogoutStore returns a store that knows no logouts yet. cache provides the level of the cluster.
-func NewLogoutStore(host node.Host, caller Caller, hosts Hosts, cache *Cache) *LogoutStore {
-	return &LogoutStore{host: host, caller: caller, hosts: hosts, cache: cache}
+// NewLogoutStore returns a store that knows no logouts yet.
+func NewLogoutStore(host node.Host, caller Caller, hosts Hosts) *LogoutStore {
+	return &LogoutStore{host: host, caller: caller, hosts: hosts}
 }
 
 // Sync sends the known logouts to all metadata hosts, and adds theirs. A host writes them to its disk before it
-// responds. Below feature.StoredLogouts, Sync does nothing. The error is ErrUnavailable if no host has responded.
+// responds. The error is ErrUnavailable if no host has responded.
 func (s *LogoutStore) Sync(ctx context.Context) error {
-	// Without a leader, a host that has just started reports too low a level.
-	if s.cache.slots.levelConfirmed.Load() && s.cache.Level() < feature.StoredLogouts {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, logoutsTimeout)
 	defer cancel()
 	request := msgpack.Encode(new(s.Known.All()))

@@ -83,7 +83,7 @@ const (
 	// MethodKnownKeys polls the accepted keys of hosts: ChangesRequest -> secure.Known, or empty if nothing has changed.
 	// Any host.
 	MethodKnownKeys rpc.Method = 113
-	// MethodListHosts lists the keys and invitations of hosts: withFormer -> HostKeys. Leader only.
+	// MethodListHosts lists the keys and invitations of hosts: empty -> HostKeys. Leader only.
 	MethodListHosts rpc.Method = 114
 	// MethodGiveUp continues without lost hosts: GiveUpRequest -> GiveUpResponse, both as JSON. Leader only.
 	MethodGiveUp rpc.Method = 115

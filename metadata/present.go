@@ -21,7 +21,7 @@ type QueueKeys []QueueKey
 func (k *QueueKeys) Fields(f *msgpack.Fields) { msgpack.Records(f, (*[]QueueKey)(k), QueueKeysMax) }
 
 // PresentQueues returns those of the given queues that exist or can be restored, in any order. The read is
-// linearizable. It needs feature.PresentQueues. Error: ErrUnavailable.
+// linearizable. Error: ErrUnavailable.
 func (c *Client) PresentQueues(ctx context.Context, keys []QueueKey) (present []QueueKey, err error) {
 	for page := range slices.Chunk(QueueKeys(keys), QueueKeysMax) {
 		response, err := callAndDecode[QueueKeys](ctx, c, MethodPresentQueues, msgpack.Encode(&page))

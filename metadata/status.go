@@ -6,7 +6,6 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/hoststatus"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -144,8 +143,7 @@ func (s *Status) Disagreement() string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	withTimeAhead := s.TimeAheadMs != 0 && f.ReaderKnows(feature.AdvancedTime)
-	optional := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0, len(s.BackupDestinations) > 0, withTimeAhead)
+	optional := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0, len(s.BackupDestinations) > 0, s.TimeAheadMs != 0)
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
@@ -205,8 +203,7 @@ func (s *Status) levelNoteFor(f *msgpack.Fields) *string {
 
 // Fields implements msgpack.Record.
 func (m *MemberStatus) Fields(f *msgpack.Fields) {
-	withProblems := len(m.Problems) > 0 && f.ReaderKnows(feature.MemberProblems)
-	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "", withProblems)
+	optional := f.Begin(7, len(m.Shards) > 0, m.Zone != "", len(m.Problems) > 0)
 	f.String(&m.ID, catalog.HostIDBytesMax)
 	f.String(&m.Address, catalog.AddressBytesMax)
 	f.Bool(&m.Reachable)

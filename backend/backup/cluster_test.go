@@ -213,7 +213,7 @@ func (c *cluster) startMetadata() {
 		return metadataserver.Progress{Ended: progress.State != backend.Leaving, Moved: progress.State == backend.Left}, err
 	}
 	config.FetchLoad = func(context.Context, string, uint16) (load placement.SlotLoad, known bool) { return load, false }
-	config.RefreshPartition = func(ctx context.Context, address string, q *catalog.Queue, partition uint16) (bool, error) {
+	config.RefreshPartition = func(ctx context.Context, address string, q *catalog.Queue, partition uint16) error {
 		return backend.Refresh(ctx, client, address, backend.Migration{Account: q.Account, Name: q.Name,
 			Partition: queue.PartitionID{Queue: q.ID, Partition: partition}, From: q.Slots[partition]})
 	}

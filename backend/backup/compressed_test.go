@@ -10,7 +10,7 @@ import (
 	"chasqui/node/level/feature"
 )
 
-func TestCompressedMessagesAreRestoredOnlyAtTheirLevel(t *testing.T) {
+func TestCompressedMessagesAreRestoredOnlyAtTheLevelOfTheirBackup(t *testing.T) {
 	for name, attributes := range map[string][]string{
 		"standard":   nil,
 		"log":        {"ChasquiRetention", "log"},
@@ -27,11 +27,11 @@ func TestCompressedMessagesAreRestoredOnlyAtTheirLevel(t *testing.T) {
 				lost.stop()
 				manifest, err := ReadManifest(t.Context(), store)
 				require.NoError(t, err)
-				require.Equal(t, format, manifest.Format, "level 12 must not try to read it")
+				require.Equal(t, format, manifest.Format, "the last release must not try to read it")
 
-				held := lost.another(1, 1, atLevel(feature.Compression-1)).withRoot()
+				held := lost.another(1, 1, atLevel(feature.TaggedFields-1)).withRoot()
 				_, err = held.installation().Restore(t.Context(), store, RestoreOptions{})
-				require.ErrorContains(t, err, "the backup has compressed messages")
+				require.ErrorContains(t, err, "the backup needs level")
 				held.stop()
 
 				c := lost.another(1, 1).withRoot()

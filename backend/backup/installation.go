@@ -170,10 +170,7 @@ func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
 		in.Say("warning: chasqui check cannot verify a copy of the keyring against this backup: " + err.Error())
 	}
 	return in.persist(ctx, silenceMax, func(ctx context.Context) error {
-		note, err := in.noteOfMade(ctx, m)
-		if err != nil {
-			return err
-		}
+		note := catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID, CarriesKeyring: m.Keyring != ""}
 		note.AgeMs = max(0, node.Since(in.Host.Clock, m.Began).Milliseconds())
 		note.Fingerprints = fingerprints
 		return in.Catalog.NoteBackup(ctx, note)

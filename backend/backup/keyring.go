@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // If the operator has set a passphrase, the manifest has the keyring, encrypted with that passphrase
@@ -22,7 +19,7 @@ var ErrWrongPassphrase = errors.New("the passphrase is wrong, or the backup's " 
 //
 // A backup without it is better than none. But it counts as incomplete, so it displaces no good backup.
 func (t *taking) addKeyring(ctx context.Context) error {
-	if t.level < feature.BackupPassphrases || t.key == nil {
+	if t.key == nil {
 		return nil
 	}
 	known, err := t.knownBackups(ctx)
@@ -39,20 +36,8 @@ func (t *taking) addKeyring(ctx context.Context) error {
 			"restore it: %w", err))
 		return nil
 	}
-	t.manifest.Format = formatWithKeyring
 	t.manifest.Keyring = string(exported)
 	return nil
-}
-
-// noteOfMade returns the note that records a complete backup.
-func (in *Installation) noteOfMade(ctx context.Context, m *Manifest) (catalog.BackupNote, error) {
-	note := catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID}
-	if m.Keyring == "" {
-		return note, nil
-	}
-	level, _, err := in.check(ctx) // the backup may have been restored into a cluster of a lower level
-	note.CarriesKeyring = level >= feature.BackupPassphrases
-	return note, err
 }
 
 // CarriedKeyring is the encrypted keyring of a backup.

@@ -51,9 +51,6 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.manifest.Logs = append(t.manifest.Logs, log)
-	if slices.ContainsFunc(log.Readers, func(r Reader) bool { return len(r.Removed) > 0 }) {
-		t.manifest.Format = format
-	}
 	return err
 }
 

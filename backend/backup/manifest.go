@@ -10,20 +10,27 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"chasqui/node/level/feature"
 )
 
 const (
 	// ManifestName is the file that makes a folder a backup.
 	ManifestName = "manifest.json"
 	// format is the newest version of the files. Format 2 added logs and leaderless queues, 3 identities and the
-	// signature, 4 gaps, and 5 the keyring, Reader.Removed, compressed messages and Trails. Only backups that have one
-	// of these get format 5, which level 12 cannot read.
-	format               = formatWithKeyring
-	formatWithoutKeyring = 4
-	formatWithKeyring    = 5
+	// signature, 4 gaps, 5 the keyring, Reader.Removed, compressed messages and trails, and 6 the settings of level 14.
+	format = 6
 	// manifestBytesMax bounds the manifest.
 	manifestBytesMax = 1 << 30
 )
+
+// formatAt returns the format of the backups of a cluster, which the earlier release can restore after a rollback.
+func formatAt(clusterLevel int) int {
+	if clusterLevel < feature.TaggedFields {
+		return format - 1
+	}
+	return format
+}
 
 // Manifest lists the contents of a backup. It is written last, so every file that it lists is complete.
 type Manifest struct {
@@ -49,12 +56,11 @@ type Manifest struct {
 	Logs    []Log  `json:"logs,omitempty"`
 	// Arrived has, for each partition with moves in flight, the latest move that has reached its target.
 	Arrived []Arrived `json:"arrived,omitempty"`
-	// Compressed says that some messages are compressed.
-	Compressed bool `json:"compressed,omitempty"`
-	// Kept counts the deleted messages that queues keep, which Messages leaves out. Trails says that some queue keeps
-	// deleted messages, or that some message has a queue.Trail.
-	Kept   int64 `json:"kept,omitempty"`
-	Trails bool  `json:"trails,omitempty"`
+	// Kept counts the deleted messages that queues keep, which Messages leaves out. Compressed and Trails have no effect,
+	// but the signatures of format 5 cover them.
+	Compressed bool  `json:"compressed,omitempty"`
+	Kept       int64 `json:"kept,omitempty"`
+	Trails     bool  `json:"trails,omitempty"`
 	// Keyring is the keyring, encrypted with the operator's passphrase; see keyring.go. It is "" without a passphrase.
 	Keyring string `json:"keyring,omitempty"`
 	// Signature authenticates all other fields, and so all files; see keys.go. It is "" without a keyring.

@@ -129,13 +129,9 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	if err != nil {
 		return err
 	}
-	if manifest.Compressed && level < feature.Compression {
-		return fmt.Errorf("the backup has compressed messages, which need level %d, and the cluster is at level %d: "+
-			"finish its upgrade first", feature.Compression, level)
-	}
-	if manifest.Trails && level < feature.KeptMessages {
+	if manifest.Format > formatAt(level) {
 		return fmt.Errorf("the backup needs level %d, and the cluster is at level %d: finish its upgrade first",
-			feature.KeptMessages, level)
+			feature.TaggedFields, level)
 	}
 	var keys [][]byte
 	if err := r.persist(ctx, tryTimeout, func(ctx context.Context) (err error) {

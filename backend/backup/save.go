@@ -84,10 +84,6 @@ func (t *taking) isPlaced(id queue.PartitionID, slot uint16) bool {
 // saveCatalog writes the records.
 func (t *taking) saveCatalog(ctx context.Context, _ []uint16) (err error) {
 	t.manifest.Queues = len(t.queues)
-	if slices.ContainsFunc(t.queues, func(q *catalog.Queue) bool { return q.Attributes.KeepDeleted != 0 }) {
-		t.manifest.Format = format
-		t.manifest.Trails = true
-	}
 	if slices.ContainsFunc(t.queues, deduplicates) {
 		t.manifest.Ready = t.manifest.Captured.Add(deduplicated)
 	}
@@ -233,14 +229,6 @@ func (t *taking) note(part *queue.CapturedPart) {
 			t.manifest.Kept++
 		} else {
 			t.manifest.Messages++
-		}
-		if m.Moved.Trail != nil {
-			t.manifest.Format = format
-			t.manifest.Trails = true
-		}
-		if m.Moved.Compressed {
-			t.manifest.Format = format
-			t.manifest.Compressed = true
 		}
 		if m.Moved.Number > 0 {
 			t.aside[m.Partition] = true

@@ -123,7 +123,7 @@ func (t *taking) run(ctx context.Context) error {
 	if err := t.askForKey(ctx); err != nil {
 		return err
 	}
-	t.manifest = Manifest{Format: formatWithoutKeyring, ID: t.id, Began: t.Host.Clock.Now().UTC()}
+	t.manifest = Manifest{Format: formatAt(t.level), ID: t.id, Began: t.Host.Clock.Now().UTC()}
 	slots, err := t.capture(ctx)
 	if err != nil {
 		return err

@@ -41,8 +41,6 @@ type Partition struct {
 	Locked bool
 	// Backlogged is true if the partition has segments, so that new messages go to disk too.
 	Backlogged bool
-	// SplitPending is true if the partition is about to be split, for which all its segments must be reloaded.
-	SplitPending bool
 }
 
 // headersOf returns the memory that the headers of the given number of messages take.
@@ -165,12 +163,12 @@ type Turns map[queue.PartitionID]int64
 // partition.
 func (t Turns) MayReload(p *Plan, part Partition) bool {
 	share := p.drain.perPartition(part.ID.Queue)
-	if share > 0 || part.SplitPending {
+	if share > 0 {
 		delete(t, part.ID) // it needs no turn
 		queueIsBelowShare := p.drain.share(part.ID.Queue).Fits(1)
 		// A queue may exceed its share with memory that consumers cannot free, such as deduplication IDs. Its partition may
 		// then still reload while its resident messages alone are below the share.
-		return queueIsBelowShare || part.Resident < share || part.SplitPending || p.mayWiden(part)
+		return queueIsBelowShare || part.Resident < share || p.mayWiden(part)
 	}
 
 	if _, hasTurn := t[part.ID]; !hasTurn && len(t) < turnsMax {

@@ -100,8 +100,6 @@ const (
 	arrivalParts    = 4
 	arrivalBytesMin = 32 << 20
 	arrivalBytesMax = 256 << 20
-	// Splitting a partition may reload up to splitBytesMax. That takes about a second, during which clients wait.
-	splitBytesMax = 64 << 20
 	// unwrittenBytesMax is how many bytes of spilled messages may wait to be written, on a host with much memory.
 	unwrittenBytesMax = 256 << 20
 	// A queue that holds less than movedBytesMin always accepts dead letters and redriven messages.

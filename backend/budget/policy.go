@@ -20,15 +20,6 @@ func (l Load) Crowded() bool { return l.Used > WaitingBytes || l.Short() }
 // UnwrittenMax returns how many bytes of spilled messages may wait to be written, in all slots of the host together.
 func (l Load) UnwrittenMax() int64 { return scaled(unwrittenBytesMax, l.Limit) }
 
-// SplitBytesMax returns how many bytes of messages may be reloaded from disk in order to split their partition. The
-// result is negative if memory is short.
-func (l Load) SplitBytesMax() int64 {
-	if l.Limit == 0 {
-		return splitBytesMax
-	}
-	return min(splitBytesMax, l.Limit/100*keeping.percent-l.Used)
-}
-
 // Short reports whether memory is so short that the largest queues may keep only what their consumers need.
 func (l Load) Short() bool { return l.Above(keeping.percent) }
 

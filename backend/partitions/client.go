@@ -99,7 +99,7 @@ type Caller struct {
 	Authorize func(record *catalog.Queue) error
 	// Timing, if it is not nil, is updated by Delete. It sums up the time from the receive of each message to its delete.
 	Timing *DeleteTiming
-	// Actor may be nil. It must be nil below feature.KeptMessages.
+	// Actor may be nil.
 	Actor Actor
 }
 
@@ -121,7 +121,7 @@ func (c *Caller) actorFor(kind queue.Kind, record *catalog.Queue) queue.Actor {
 	switch kind {
 	case queue.KindReceive, queue.KindTake:
 		isNeeded = keeps || mayDie
-	case queue.KindDelete, queue.KindPurge, queue.KindRemove:
+	case queue.KindDelete, queue.KindPurge:
 		isNeeded = keeps
 	case queue.KindVisibility, queue.KindSend:
 		isNeeded = c.Actor.ReportsFailure()

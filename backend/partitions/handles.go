@@ -37,18 +37,6 @@ func (c *Client) Delete(ctx context.Context, record *catalog.Queue, handles []Ha
 		})
 }
 
-// Remove lets an operator take one received message out of a partition of a queue that has a leader. See
-// queue.KindRemove for the returned code.
-func (c *Client) Remove(ctx context.Context, record *catalog.Queue, partition int,
-	remove queue.Remove) (queue.Code, error) {
-	codes, err := c.executeByPartition(ctx, record, 1, func(int) int { return partition },
-		func(command *queue.Command, _ int) {
-			command.Kind = queue.KindRemove
-			command.Remove = &remove
-		})
-	return codes[0], err
-}
-
 // VisibilityChange sets the visibility timeout of a message of a queue.
 type VisibilityChange struct {
 	Handle

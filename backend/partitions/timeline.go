@@ -87,7 +87,7 @@ func Timeline(
 func (c *Client) Histories() HistoryReader { return c.backend }
 
 // ForwardedIDs returns the IDs that begin with one of the prefixes, of the messages of a queue whose events the hosts
-// still remember. It needs feature.ForwardedHistory. It may return both IDs and an error.
+// still remember. It may return both IDs and an error.
 func (c *Client) ForwardedIDs(ctx context.Context, record *catalog.Queue,
 	prefixes []queue.ForwardedPrefix) (all [][16]byte, err error) {
 	if len(prefixes) == 0 {

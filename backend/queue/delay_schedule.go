@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -96,7 +95,7 @@ func (p *partition) startSchedule(s *Send, c *content) Sent {
 
 // isScheduleOfOther reports whether the recurring message s would replace the schedule of another user or role.
 func (p *partition) isScheduleOfOther(s *Send) bool {
-	if p.level < feature.ScheduleOwners {
+	if p.old.noScheduleOwners {
 		return false
 	}
 	name := scheduleName(s.Schedule)

@@ -89,7 +89,6 @@
 //	check.go         validation of commands
 //	limits.go        limits
 //	level.go         protocol versions
-//	level12.go       what only the last release's level needs
 //	replay.go        the rules of earlier releases
 //
 // The scripts in testdata show each rule at work.
@@ -179,7 +178,6 @@
 //	split.go              splitting a partition when its queue gains one
 //	split_divide.go       finding out which of its messages on disk will leave
 //	split_segments.go     handing these over
-//	split_level12.go      the same in the last release
 //	split_layout.go       which partition has a key
 //
 // Backups and disasters:
@@ -196,7 +194,7 @@
 //	inspect_scan.go       listing messages without receiving them
 //	inspect_scan_log.go   listing the unread messages of a message log
 //	inspect_take.go       deleting or moving chosen messages
-//	inspect_remove.go     the same in the last release
+//	inspect_remove.go     the same in the Raft entries of earlier releases
 //	stats_list.go         listing partitions with their counts
 //	stats_codec.go        the format of such lists
 //	stats_groups.go       blocked and busy message groups

@@ -1,7 +1,5 @@
 package queue
 
-import "chasqui/node/level/feature"
-
 // This file deletes the partitions of a deleted queue. The queue can be restored for some time. So its partitions are
 // soft-deleted first, and dropped (removed for good) later:
 //
@@ -77,7 +75,7 @@ func (p *partition) softDeleted() bool { return p.dropAtMs != 0 }
 
 // acceptsWhileDeleted reports whether c is the send of a topic that knows of the partition's deletion.
 func (p *partition) acceptsWhileDeleted(c *Command) bool {
-	return p.level >= feature.DeliveryToDeleted && c.Kind == KindSend && c.SettingsVersion == p.settings.Version
+	return !p.old.noDeliveryToDeleted && c.Kind == KindSend && c.SettingsVersion == p.settings.Version
 }
 
 // dropIfDue drops partition id if it is soft-deleted and can no longer be restored.

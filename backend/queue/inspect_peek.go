@@ -36,12 +36,8 @@ type Peeked struct {
 	Schedule string
 }
 
-// An encoded Peeked is an array of length peekedValues. A recurring message adds one value. A host of level 12 adds
-// handleValues for a message in a segment, to which it gives an artificial sequence number. No message has both.
-const (
-	peekedValues = 3
-	handleValues = 2
-)
+// An encoded Peeked is an array of length peekedValues. A recurring message adds one value.
+const peekedValues = 3
 
 // EncodeTo writes the state, the time from which the message is visible, and the message as in a Result. A recurring
 // message is followed by its schedule.
@@ -61,17 +57,14 @@ func (p *Peeked) EncodeTo(w *msgpack.Writer) {
 
 // DecodeFrom reads what EncodeTo wrote. The message shares memory with what r reads.
 func (p *Peeked) DecodeFrom(r *msgpack.Reader) {
-	values := r.ArrayLen(peekedValues + handleValues)
+	values := r.ArrayLen(peekedValues + 1)
 	p.State = MessageState(r.UintMax(uint64(StateDeleted)))
 	p.VisibleAtMs = r.Int64()
 	p.Message.decode(r)
 	p.Schedule = ""
 	p.ToDelete = Handle{Seq: p.Seq, Receive: AnyReceipt}
-	switch values {
-	case peekedValues + 1:
+	if values > peekedValues {
 		p.Schedule = r.String(NameBytesMax)
-	case peekedValues + handleValues:
-		p.ToDelete = decodeHandle(r)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -115,7 +114,7 @@ func runPair(t *rapid.T, level int, inspect func(p *spilledPair, id PartitionID)
 // Messages move between the tiers while a scan runs. At level 12, snapshots lose the ranges of the segments.
 func TestAScanSeesEachMessageOnceWhereverItIs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		level := rapid.SampledFrom([]int{anyLevel, feature.Takes - 1}).Draw(t, "level")
+		level := rapid.SampledFrom([]int{anyLevel, 12}).Draw(t, "level")
 		runPair(t, level, func(p *spilledPair, id PartitionID) {
 			query := ScanQuery{
 				Limit: rapid.IntRange(1, 5).Draw(t, "limit"), Newest: rapid.Bool().Draw(t, "newest"),
@@ -287,7 +286,7 @@ func (b *storedBacklog) restart(t testing.TB) {
 
 // A page must not read the whole backlog, neither to find its beginning nor to find an address.
 func TestAScanReadsOnlyWhatItNeeds(t *testing.T) {
-	for _, level := range []int{anyLevel, feature.Takes - 1} {
+	for _, level := range []int{anyLevel, 12} {
 		const messages = 10_000
 		b := newStoredBacklog(t, level, messages, 8<<10) // more than two pages may read
 		b.restart(t)

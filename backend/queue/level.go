@@ -1,10 +1,6 @@
 package queue
 
-import (
-	"math"
-
-	"chasqui/node/level/feature"
-)
+import "math"
 
 // A slot's level is its protocol version. During a rolling upgrade, replicas run different releases but must reach the
 // same state. So each new rule of the state machine has a constant in package feature, and applies only from that level
@@ -44,9 +40,6 @@ func (s *State) copyLevelTo(p *partition) {
 // supports reports whether the slot's level allows a valid command.
 func (s *State) supports(c *Command) bool {
 	if s.old.fewerCommands && s.level < introducedAt(c) {
-		return false
-	}
-	if c.isClaim() && s.level < feature.Reservations {
 		return false
 	}
 	return s.level >= kinds[c.Kind].level

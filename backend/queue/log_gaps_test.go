@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // logOfTwoReaders returns a log whose segments are on disk, and these segments. Each body begins with its offset.
@@ -113,10 +111,10 @@ func TestReadersSkipTheGapsOfALog(t *testing.T) {
 	})
 }
 
-func TestALogGetsNoGapsDuringAnUpgrade(t *testing.T) {
+func TestALogGetsNoGapsAtLevel12(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l, segments := logOfTwoReaders(t)
-		l.state.SetLevel(feature.LogGaps - 1)
+		l.state.SetLevel(12)
 		giveUp := &GiveUp{Segment: segments[1].ID.Number, Sum: segments[1].Sum}
 		require.Zero(t, l.apply(1, Command{Kind: KindGiveUp, GiveUp: giveUp}).GivenUp)
 		require.Len(t, l.drain(2), l.sent)

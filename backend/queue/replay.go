@@ -43,6 +43,18 @@ type oldRules struct {
 	noOutcomes bool
 	// InFlightMax also limits a standard queue with a retry backoff.
 	retriesLimited bool
+	// Any sender may replace a schedule.
+	noScheduleOwners bool
+	// A deleted queue rejects the messages of its topics.
+	noDeliveryToDeleted bool
+	// No partition qualifies for reservations.
+	noReservations bool
+	// The segments of a message log cannot be given up.
+	noLogGaps bool
+	// Snapshots do not say which sequence numbers a segment has.
+	noSegmentRanges bool
+	// A split waits until all messages and bodies of its partition are in memory, and no body is evicted meanwhile.
+	splitsInMemory bool
 }
 
 // oldRulesAt returns the rules of a level.
@@ -53,7 +65,7 @@ func oldRulesAt(level int) oldRules {
 		expiriesNotInSnapshots:      level < 8,
 		logMessagesFollowQueueDelay: level < 8,
 		waitersSkipQueueDelay:       level < 9,
-		fewerCommands:               level < 10,
+		fewerCommands:               level < 13,
 		backupTakesOverPause:        level < 10,
 		restoreDropsDelays:          level < 10,
 		noMoveBlocks:                level < 10,
@@ -63,6 +75,12 @@ func oldRulesAt(level int) oldRules {
 		noPastSettings:              level < 11,
 		noOutcomes:                  level < 11,
 		retriesLimited:              level < 11,
+		noScheduleOwners:            level < 13,
+		noDeliveryToDeleted:         level < 13,
+		noReservations:              level < 13,
+		noLogGaps:                   level < 13,
+		noSegmentRanges:             level < 13,
+		splitsInMemory:              level < 13,
 	}
 }
 
@@ -82,6 +100,8 @@ func introducedAt(c *Command) int {
 		return 9
 	case KindRemove, KindEvict, KindInline:
 		return 10
+	case KindOpenGap, KindShortenGap, KindTake, KindDivide, KindSplit, KindReserve, KindErase:
+		return 13
 	case KindConfigure:
 		if c.Settings.HasSource {
 			return 8
@@ -91,6 +111,9 @@ func introducedAt(c *Command) int {
 			return 7
 		}
 	case KindReceive:
+		if c.isClaim() {
+			return 13
+		}
 		if c.Receive.NoRedrive {
 			return 9
 		}

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -144,7 +143,7 @@ func (p *partition) allowsReservations() bool {
 	isPlain := !s.FIFO && s.Delivery == AtLeastOnce && s.Flow == Flow{} && p.log == nil
 	isFirstAttemptTheLast := s.Redrive.MaxReceives == 1
 	hasWorkers := s.BelongsToTopic || s.HasSource
-	return p.level >= feature.Reservations && isPlain && !isFirstAttemptTheLast && !hasWorkers && !p.softDeleted()
+	return !p.old.noReservations && isPlain && !isFirstAttemptTheLast && !hasWorkers && !p.softDeleted()
 }
 
 // isReservable reports whether m waits for its first delivery, and has neither a delay nor a message group. Such

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level/feature"
 )
 
 // reserver plays a leader that delivers from a reservation. Its commands wait in proposed until they are committed.
@@ -253,7 +251,7 @@ func TestOnlyPlainQueuesAndReceivesUseAReservation(t *testing.T) {
 		"a long timeout":  func(_ *reserver, c *Receive) { c.VisibilityMs = reservedVisibilityMsMax + 1 },
 		"no timeout":      func(_ *reserver, c *Receive) { c.VisibilityMs = 0 },
 		"a missing key":   func(_ *reserver, c *Receive) { c.Keys = []uint64{9} },
-		"the old release": func(r *reserver, _ *Receive) { r.state.SetLevel(feature.Reservations - 1) },
+		"the old release": func(r *reserver, _ *Receive) { r.state.SetLevel(12) },
 		"a fair queue": func(r *reserver, _ *Receive) {
 			r.apply(Command{Kind: KindSend, Sends: []Send{{Group: "tenant"}}})
 		},

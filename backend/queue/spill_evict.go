@@ -2,7 +2,6 @@ package queue
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"chasqui/node/msgpack"
@@ -128,10 +127,10 @@ func (x *evictionIndex) countBody(m *message, delta int) {
 // residentBytes returns the size of the bodies that resident messages have in memory.
 func (p *partition) residentBytes() int64 { return p.bytes - p.evictedBytes }
 
-// mayEvict reports whether the leader may evict bodies of the partition. See split_level12.go for the
-// exception of splits.
+// mayEvict reports whether the leader may evict bodies of the partition.
 func (p *partition) mayEvict() bool {
-	return p.settings.Delivery != AtMostOnce && !p.splitNeedsMemory()
+	splitNeedsMemory := p.old.splitsInMemory && p.splitPending()
+	return p.settings.Delivery != AtMostOnce && !splitNeedsMemory
 }
 
 // bodySegment returns the body segment with the given number, or false if there is none.
@@ -349,31 +348,24 @@ func (p *partition) splitWaitsForBodies() bool { return p.settings.FIFO && p.evi
 // not change.
 type Repack struct {
 	Partition PartitionID
-	// Split is true if a split waits for all bodies. Otherwise only the bodies in sparse segments come back.
-	Split bool
-	tiers tiers
+	tiers     tiers
 }
 
-// Repacks returns the partitions that need a repack, in order. A partition needs one if its split waits for bodies. It
-// also needs one if its body segments take more than sparseDivisor times the bytes in use, plus allowedWaste. Only
-// bodies of resident messages can be repacked.
+// Repacks returns the partitions that need a repack, in order. A partition needs one if its body segments take more
+// than sparseDivisor times the bytes in use, plus allowedWaste. Only bodies of resident messages can be repacked.
 func (s *State) Repacks(allowedWaste int64) (found []Repack) {
 	for p := range s.listed(byWaste, -allowedWaste-1) {
-		split := p.splitNeedsMemory() && p.splitWaitsForBodies()
-		found = append(found, Repack{Partition: p.id, Split: split, tiers: p.tiers.clone()})
+		found = append(found, Repack{Partition: p.id, tiers: p.tiers.clone()})
 	}
 	slices.SortFunc(found, func(a, b Repack) int { return a.Partition.Compare(b.Partition) })
 	return found
 }
 
 // excessWaste returns by how much the partition's body segments exceed sparseDivisor times the bytes in use. It is 0 if
-// nothing can be repacked, and unlimited if a split waits for the bodies.
+// nothing can be repacked.
 func (p *partition) excessWaste() int64 {
-	switch {
-	case p.evictedCount == 0 || p.bodySegments == nil:
+	if p.evictedCount == 0 || p.bodySegments == nil {
 		return 0
-	case p.splitNeedsMemory() && p.splitWaitsForBodies():
-		return math.MaxInt64
 	}
 	return p.bodySegments.recordBytes - sparseDivisor*p.bodySegments.bytes
 }
@@ -388,7 +380,7 @@ func (r *Repack) Next(afterSeq uint64) (bodies []InlinedBody) {
 		}
 		seg, _ := r.tiers.bodySegment(m.content.evicted.Segment.Number)
 		sparse := seg.bytes*sparseDivisor < int64(seg.size)
-		if r.Split || sparse {
+		if sparse {
 			return found.offer(m)
 		}
 		return true

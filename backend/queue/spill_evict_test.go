@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // readEvicted gives a message its body. disk has the segments that the state does not hold.
@@ -26,8 +24,14 @@ func readEvicted(t require.TestingT, state *State, disk map[SegmentID][]byte, m 
 
 // inlineAll returns the commands that bring back all bodies of resident messages.
 func inlineAll(t require.TestingT, state *State, disk map[SegmentID][]byte, id PartitionID) (commands []Command) {
-	all := Repack{Split: true, tiers: state.partitions[id].tiers}
-	for bodies := all.Next(0); len(bodies) > 0; bodies = all.Next(bodies[len(bodies)-1].Seq) {
+	var all []InlinedBody
+	state.partitions[id].messages.Ascend(func(m message) bool {
+		if m.content.evicted != nil {
+			all = append(all, InlinedBody{Seq: m.seq, header: m.toDelivered()})
+		}
+		return true
+	})
+	for bodies := range slices.Chunk(all, SegmentMessagesMax) {
 		for i := range bodies {
 			readEvicted(t, state, disk, &bodies[i])
 		}
@@ -124,17 +128,14 @@ func TestGivingUpBodiesRemovesTheirMessagesInEveryState(t *testing.T) {
 	require.Equal(t, "whole", string(got[0].Body))
 }
 
-func TestASplitOfTheLastReleaseWaitsForEvictedBodies(t *testing.T) {
+func TestASplitAtLevel12WaitsForEvictedBodies(t *testing.T) {
 	l, segment := evictedTest(t, true)
 	id := segment.ID.Partition
-	l.machine.SetLevel(feature.SplitsOnDisk - 1)
-	require.True(t, l.machine.Splittable(id, 10, 10_000))
-	require.False(t, l.machine.Splittable(id, 9, 10_000))
-	require.False(t, l.machine.Splittable(id, 10, 9_999))
+	l.machine.SetLevel(12)
 	settings, _ := l.machine.Settings(id)
 	settings.Version, settings.Partitions, settings.SplitFrom = 2, 2, []uint16{0}
 	l.apply(1, Command{Kind: KindConfigure, Settings: &settings})
-	require.True(t, l.machine.Repacks(1 << 20)[0].Split)
+	require.Equal(t, 1, l.machine.Totals().Partitions)
 	l.apply(1, inlineAll(t, l.machine, nil, id)[0])
 	l.apply(1, Command{Kind: KindExpire})
 	require.Equal(t, Totals{Partitions: 2, Bytes: 10_000}, Totals{Partitions: l.machine.Totals().Partitions,

@@ -1,10 +1,6 @@
 package queue
 
-import (
-	"iter"
-
-	"chasqui/node/level/feature"
-)
+import "iter"
 
 // A segment (a batch of messages on disk; see spill.go) can be damaged on all hosts. A backlog is reloaded in order, so
 // the later segments then wait until an operator gives the damaged one up, and accepts the loss of its messages:
@@ -34,7 +30,7 @@ func (p *partition) giveUp(c *GiveUp) *Result {
 			return &Result{GivenUp: lost.messages}
 		}
 	}
-	if p.ownsLog() && p.level >= feature.LogGaps {
+	if p.ownsLog() && !p.old.noLogGaps {
 		return &Result{GivenUp: p.log.giveUp(c)}
 	}
 	return &Result{}

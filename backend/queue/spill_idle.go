@@ -21,9 +21,6 @@ const (
 // waitingMemory estimates how much memory spills and evictions could free in the partition. It leaves out the headers
 // of messages in flight, which must stay.
 func (p *partition) waitingMemory() int64 {
-	if p.splitNeedsMemory() {
-		return 0
-	}
 	headers := p.unreadCount + p.delayedCount
 	if p.settings.FIFO {
 		headers = min(max(0, p.waitingMessages()), windowCountedMax)

@@ -11,13 +11,6 @@ import "slices"
 // those that are visible and have no message group. Delayed messages have their own query, DueSegments, and so do
 // tenants (spill_tenants.go).
 
-// SplitPending reports whether partition id is waiting for a split that needs all its segments to be reloaded
-// (split_level12.go).
-func (s *State) SplitPending(id PartitionID) bool {
-	p := s.partition(id)
-	return p != nil && p.splitNeedsMemory()
-}
-
 // waitingMessages estimates how many resident messages consumers can get before they need the spilled main backlog, as
 // of the last command.
 //
@@ -57,9 +50,6 @@ const (
 // lacksUsableMessages.
 func (s *State) NeedsReload(id PartitionID, segmentsAhead int, maySearch bool) bool {
 	p := s.partition(id)
-	if p != nil && p.spilledMain != nil && p.splitNeedsMemory() {
-		return true // a split needs all messages in memory
-	}
 	if p == nil || p.softDeleted() || p.stuckMessages() >= stuckMessagesMax {
 		return false
 	}
@@ -279,9 +269,8 @@ func (s *State) earlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	if p == nil || p.spilledMain == nil {
 		return nil
 	}
-	// If the bodies may not stay on disk (mayEvict), early reloads would fill the memory with them. Only a split justifies
-	// that.
-	if !p.mayEvict() && !p.splitNeedsMemory() {
+	// If the bodies may not stay on disk (mayEvict), early reloads would fill the memory with them.
+	if !p.mayEvict() {
 		return nil
 	}
 
@@ -294,8 +283,7 @@ func (s *State) earlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 		if len(seg.pins()) == 0 { // otherwise seg.bytes includes bodies in other segments
 			countedBytes += seg.bytes
 		}
-		enoughMessages := messages > messagesMax && !p.splitNeedsMemory()
-		if enoughMessages || bytes > reloadBytesMax || countedBytes > reloadCountedBytesMax {
+		if messages > messagesMax || bytes > reloadBytesMax || countedBytes > reloadCountedBytesMax {
 			return false
 		}
 		if seg.number != first { // NextReload returns the first

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -117,7 +116,7 @@ func (p *partition) eachRecord(records []byte, visit func(index int, m *message)
 func (p *partition) numberSegment(seg *segment) {
 	p.lastSegment++
 	seg.close(p.lastSegment)
-	seg.seqs.replicated = p.level >= feature.Takes
+	seg.seqs.replicated = !p.old.noSegmentRanges
 }
 
 // findSpilled returns the closed segment of messages with the given number, and the list that has it.

@@ -3,8 +3,6 @@ package queue
 import (
 	"maps"
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // A queue can get more partitions while it is in use. For a plain standard queue that is simple, because any partition
@@ -78,10 +76,7 @@ func (p *partition) splitMustWait() bool {
 	return p.moves.Len() > 0 || p.spilledMain != nil || p.splitWaitsForBodies()
 }
 
-// splitsOnDisk reports whether the slot's level has KindDivide and KindSplit. See split_level12.go for lower levels.
-func (p *partition) splitsOnDisk() bool { return p.level >= feature.SplitsOnDisk }
-
-func (p *partition) splitWaitsForLeader() bool { return p.splitPending() && p.splitsOnDisk() }
+func (p *partition) splitWaitsForLeader() bool { return p.splitPending() && !p.old.splitsInMemory }
 
 // SplitWaitsForLeader reports whether partition id has a pending split, for which the leader must propose KindSplit.
 func (s *State) SplitWaitsForLeader(id PartitionID) bool {

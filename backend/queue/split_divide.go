@@ -190,7 +190,7 @@ type SplitPlan struct {
 // level is too low.
 func (s *State) SplitPlan(id PartitionID) (SplitPlan, bool) {
 	p := s.partitions[id]
-	if p == nil || !p.splitsOnDisk() || p.settings.Partitions == 0 { // see Settings.fromOlderRelease
+	if p == nil || p.settings.Partitions == 0 { // see Settings.fromOlderRelease
 		return SplitPlan{}, false
 	}
 	copied := partitionState{id: id, settings: p.settings, splitState: p.splitState}

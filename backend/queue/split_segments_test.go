@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // divideCommands returns the commands that divide the segments of a partition.
@@ -182,13 +180,12 @@ func backlogToSplit(t *testing.T, level int) (*limitTest, *Settings) {
 }
 
 func TestASplitReloadsNothing(t *testing.T) {
-	l, grown := backlogToSplit(t, feature.SplitsOnDisk)
+	l, grown := backlogToSplit(t, anyLevel)
 	parent, child := PartitionID{Queue: 1}, PartitionID{Queue: 1, Partition: 1}
 	for _, c := range divideCommands(t, l.machine, parent, nil) {
 		l.apply(200, c)
 	}
 	l.apply(200, Command{Kind: KindConfigure, Settings: grown})
-	require.False(t, l.machine.SplitPending(parent) || l.machine.SplitWaitsForDisk(parent))
 	require.Equal(t, OK, l.apply(200, Command{Kind: KindSplit}).Code)
 	require.Equal(t, Misrouted, l.apply(200, Command{Kind: KindSplit}).Code, "once more")
 
@@ -204,7 +201,7 @@ func TestASplitReloadsNothing(t *testing.T) {
 
 // Each half saves its own messages from a shared segment that is damaged.
 func TestASalvageLeavesOutTheMessagesOfTheOtherHalf(t *testing.T) {
-	l, grown := backlogToSplit(t, feature.SplitsOnDisk)
+	l, grown := backlogToSplit(t, anyLevel)
 	l.apply(200, Command{Kind: KindConfigure, Settings: grown})
 	for _, c := range divideCommands(t, l.machine, PartitionID{Queue: 1}, nil) {
 		l.apply(200, c)
@@ -226,7 +223,7 @@ func TestASalvageLeavesOutTheMessagesOfTheOtherHalf(t *testing.T) {
 }
 
 func TestProducersDoNotOutrunTheDivisionOfSegments(t *testing.T) {
-	l, _ := backlogToSplit(t, feature.SplitsOnDisk)
+	l, _ := backlogToSplit(t, anyLevel)
 	id := PartitionID{Queue: 1}
 	l.apply(200, divideCommands(t, l.machine, id, nil)[0])
 	for i := range 100 {
@@ -243,22 +240,21 @@ func TestADivisionMustFitItsSegment(t *testing.T) {
 		"a foreign pin":     func(d *division) { d.pins = []pin{{segment: 9, messages: 1}} },
 		"reversed times":    func(d *division) { d.leavingMs.newest = 1 },
 	} {
-		l, _ := backlogToSplit(t, feature.SplitsOnDisk)
+		l, _ := backlogToSplit(t, anyLevel)
 		c := divideCommands(t, l.machine, PartitionID{Queue: 1}, nil)[0]
 		damage(&c.Divide.division)
 		require.Equal(t, BadCommand, l.apply(200, c).Code, name)
 	}
 }
 
-func TestTheLastReleaseReloadsBeforeASplit(t *testing.T) {
-	l, grown := backlogToSplit(t, feature.SplitsOnDisk-1)
+func TestASplitOfLevel12ContinuesOnDiskAfterTheUpgrade(t *testing.T) {
+	l, grown := backlogToSplit(t, 12)
 	id := PartitionID{Queue: 1}
 	l.apply(200, Command{Kind: KindConfigure, Settings: grown})
-	require.True(t, l.machine.SplitWaitsForDisk(id))
 	require.False(t, l.machine.SplitWaitsForLeader(id))
 	require.Equal(t, BadCommand, l.apply(200, Command{Kind: KindSplit}).Code)
 
-	l.machine.SetLevel(feature.SplitsOnDisk) // while the split waits
+	l.machine.SetLevel(anyLevel) // while the split waits
 	for _, c := range divideCommands(t, l.machine, id, nil) {
 		l.apply(200, c)
 	}

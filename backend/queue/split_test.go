@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"chasqui/node/level/feature"
 )
 
 // growing is a queue that gets more partitions, and what its clients know.
@@ -56,7 +54,7 @@ func (g *growing) do(partition uint16, c Command) *Result {
 
 // finishSplits does what the leader does while a split is pending.
 func (g *growing) finishSplits() {
-	if g.state.Level() < feature.SplitsOnDisk {
+	if g.state.old.splitsInMemory {
 		g.reload()
 	}
 	for _, id := range g.state.Partitions() {
@@ -164,7 +162,7 @@ func (g *growing) messages() (n int) {
 func TestSplitsChangeNothingForClients(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := growing{T: t, state: NewState(), nowMs: 1_000_000, waits: map[string][]string{}, ids: map[string]uint64{}}
-		level := rapid.SampledFrom([]int{feature.SplitsOnDisk, feature.SplitsOnDisk - 1}).Draw(t, "level")
+		level := rapid.SampledFrom([]int{anyLevel, 12}).Draw(t, "level")
 		g.state.SetLevel(level)
 		g.settings = Settings{Version: 1, Name: "q", Partitions: uint16(rapid.IntRange(1, 2).Draw(t, "partitions")),
 			RetentionMs: RetentionMsMax,
@@ -191,7 +189,7 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 			case "fold":
 				g.do(partition, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
 			case "evict":
-				if level >= feature.SplitsOnDisk {
+				if !g.state.old.splitsInMemory {
 					g.do(partition, Command{Kind: KindEvict, Evict: &Evict{MaxMessages: 3}})
 				}
 			case "unfold":

@@ -19,8 +19,6 @@ type Totals struct {
 	// Memory estimates the memory of the whole state in bytes, and Encoded the size of its snapshot. No result of a
 	// command depends on them, so a new release may estimate differently.
 	Memory, Encoded int64
-	// SplitsWait is true if State.SplitWaitsForDisk is true for any partition.
-	SplitsWait bool
 }
 
 // cost is the fixed size of one row in bytes, in memory and in a snapshot. It excludes bodies, attributes and IDs.
@@ -112,7 +110,6 @@ func (s *State) Totals() Totals {
 	totals := Totals{
 		Partitions: len(s.partitions), Tombstones: len(s.tombstones), Sessions: len(s.sessions), Segments: sum.segments,
 		Messages: sum.messages, Bytes: sum.bytes, Unused: s.memory.unused, Memory: sum.memory, Encoded: sum.encoded,
-		SplitsWait: s.firstKey(withWaitingSplit) != notListed,
 	}
 	if key := s.firstKey(byResident); key != notListed {
 		totals.Longest = int(-key)

@@ -40,8 +40,6 @@ const (
 	byWaste
 	// withLockedWindow has the FIFO partitions for which LockedWindow returns messages.
 	withLockedWindow
-	// withWaitingSplit has the partitions whose split waits for messages on disk.
-	withWaitingSplit
 	// withGap has the partitions with a gap in their retention (expiry_gap.go).
 	withGap
 	// withReservation has the partitions with a reservation (reserve.go).
@@ -251,9 +249,6 @@ func (s *State) summaryOf(p *partition) summary {
 		keys[byWaste] = -waste
 	}
 	keys[withLockedWindow] = s.lockedWindowKey(p.id)
-	if p.splitWaitsForDisk() {
-		keys[withWaitingSplit] = 0
-	}
 	if p.gap != (timeGap{}) {
 		keys[withGap] = 0
 	}

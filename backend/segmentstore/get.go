@@ -73,7 +73,6 @@ func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 // Complete reports whether all of a segment is on disk. Unlike Has, it reads the segment if this process has not yet
 // written or verified it, or if it was damaged at the latest read.
 func (s *Store) Complete(segment queue.Segment) bool {
-	mayShare := s.mayShare()
 	s.mu.Lock()
 	id, at, ok := s.locate(&segment)
 	if ok { // a running Sweep must keep it, because the caller will not write it again
@@ -81,7 +80,7 @@ func (s *Store) Complete(segment queue.Segment) bool {
 		s.locations[id] = at
 	}
 	s.mu.Unlock()
-	if !ok || (id != segment.ID && !mayShare) {
+	if !ok {
 		return false
 	}
 	if at.verified && !at.damaged {

@@ -9,13 +9,6 @@ import "chasqui/backend/queue"
 // queuePartitionsMax is the largest number of partitions in a queue (catalog.PartitionsMax).
 const queuePartitionsMax = 64
 
-// ShareWhen lets one copy stand for the segments of several partitions whenever allowed returns true. It must be called
-// before the store is used.
-//
-// Without that, each partition gets its own copy. Segments may be equal by coincidence, and a release from before
-// feature.SplitsOnDisk would not find one that is stored under another ID.
-func (s *Store) ShareWhen(allowed func() bool) { s.mayShare = allowed }
-
 // StoredID returns the ID under which a segment is stored, or its own ID if the store does not have it.
 func (s *Store) StoredID(segment *queue.Segment) queue.SegmentID {
 	s.mu.Lock()

@@ -44,20 +44,16 @@ func TestAnInheritedSegmentStaysUntilNoPartitionNeedsIt(t *testing.T) {
 	require.Zero(t, s.Len())
 }
 
-func TestEqualSegmentsAreWrittenOnceOnlyIfAllReleasesFindThem(t *testing.T) {
-	for allowed, copies := range map[bool]int{true: 1, false: 2} {
-		s := open(t, memdisk.New())
-		s.ShareWhen(func() bool { return allowed })
-		require.NoError(t, s.Put([]queue.Segment{segmentOf(1, 8000)}))
-		require.NoError(t, s.Put([]queue.Segment{inherited(segmentOf(1, 8000), 1)}))
-		require.Equal(t, copies, s.Len())
-	}
+func TestEqualSegmentsAreWrittenOnce(t *testing.T) {
+	s := open(t, memdisk.New())
+	require.NoError(t, s.Put([]queue.Segment{segmentOf(1, 8000)}))
+	require.NoError(t, s.Put([]queue.Segment{inherited(segmentOf(1, 8000), 1)}))
+	require.Equal(t, 1, s.Len())
 }
 
 func TestARepairOfASharedSegmentServesBothPartitions(t *testing.T) {
 	disk := memdisk.New()
 	s := open(t, disk)
-	s.ShareWhen(func() bool { return true })
 	parent := segmentOf(1, 8000)
 	child := inherited(parent, 1)
 	require.NoError(t, s.Put([]queue.Segment{parent}))
@@ -77,7 +73,6 @@ func TestARepairOfASharedSegmentServesBothPartitions(t *testing.T) {
 // The slot does not write a segment that is Complete. A sweep that has listed its segments earlier must keep it.
 func TestASweepKeepsWhatIsFoundCompleteMeanwhile(t *testing.T) {
 	s := open(t, memdisk.New())
-	s.ShareWhen(func() bool { return true })
 	child := inherited(segmentOf(1, 8000), 1)
 	require.NoError(t, s.Put([]queue.Segment{segmentOf(1, 8000)}))
 	require.NoError(t, s.Sweep(func() (iter.Seq[queue.Segment], error) {

@@ -24,7 +24,6 @@ type Store struct {
 	inherited uint64 // the number of the newest file at Open; 0 if there was none, or if the store is read-only
 	reads     *reads // nil without LimitReads
 	open      openFiles
-	mayShare  func() bool // see ShareWhen
 
 	writing  sync.Mutex // held while files are written or removed; guards the next two fields
 	current  *writer    // the file that gets new segments; nil if there is none
@@ -99,7 +98,6 @@ func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 		locations: map[queue.SegmentID]location{},
 		files:     map[uint64]*fileInfo{},
 		nextFile:  1,
-		mayShare:  func() bool { return false },
 	}
 	err := host.Disk.MakeDir(dir)
 	if fileBytes == 0 && errors.Is(err, fs.ErrNotExist) {
@@ -206,10 +204,9 @@ func (s *Store) forget(id queue.SegmentID) {
 // Forget removes a segment from the store, even though the replica's state may still refer to it. The next Sweep frees
 // its space. No other partition may need the same bytes (shared.go).
 func (s *Store) Forget(segment *queue.Segment) {
-	mayShare := s.mayShare()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if id, _, ok := s.locate(segment); ok && (id == segment.ID || mayShare) {
+	if id, _, ok := s.locate(segment); ok {
 		s.forget(id)
 	}
 }

@@ -65,15 +65,10 @@ func (s *Server) execute(call *rpc.Call) {
 		take(call, target, &request)
 		return
 	}
-	// A retry must reach the log. It skips the shortcut for empty receives, and the checks for splits, caps and space.
+	// A retry must reach the log. It skips the shortcut for empty receives, and the checks for caps and space.
 	if !request.Retry {
 		if request.Kind == queue.KindReceive {
 			s.receive(call, target, &request, began) // adds no messages, so only the rate limit applies
-			return
-		}
-		if waitsForSplit(target, &request) {
-			// Misrouted makes the client try again after a pause.
-			call.Reply((&queue.Result{Code: queue.Misrouted}).Encode())
 			return
 		}
 		// The limits depend on where the command's messages come from: a send, another queue, a migration or a backup.
@@ -121,16 +116,6 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 	default:
 		s.replicateWith(submit, call, target, request, began)
 	}
-}
-
-// waitsForSplit reports whether a command is a send that must wait until its partition is split in two. Below
-// feature.SplitsOnDisk, the partition first reloads all its messages. If sends continued, that might never end.
-func waitsForSplit(target *slot.Slot, request *backend.Execute) bool {
-	if request.Kind != queue.KindSend || !target.SplitsWait() { // a cheap check of the whole slot, to avoid decoding
-		return false
-	}
-	c, err := request.Decode()
-	return err == nil && target.SendMustWait(c.Partition)
 }
 
 // failIfThrottled fails a call and returns true if the command exceeds the rate limit of its queue.

@@ -37,13 +37,6 @@ func (s *Server) scan(call *rpc.Call, q *backend.ScanRequest) (*queue.ScanPage, 
 	return page, remoteError(slot, err)
 }
 
-// peek serves frontends of level 12.
-func (s *Server) peek(call *rpc.Call, q *backend.PeekRequest) (*backend.PeekResponse, error) {
-	return q.Serve(func(query *queue.ScanQuery) (*queue.ScanPage, error) {
-		return s.scan(call, &backend.ScanRequest{Slot: q.Slot, Partition: q.Partition, Query: *query})
-	})
-}
-
 func (s *Server) groups(call *rpc.Call, q *backend.GroupsRequest) (*backend.GroupsResponse, error) {
 	if !q.Partition.HasLeader() { // a leaderless queue does not track message groups
 		return &backend.GroupsResponse{}, nil

@@ -157,7 +157,6 @@ func (s *Server) registerHandlers(server *rpc.Server) {
 	server.Handle(backend.MethodHistory, s.history)
 	backend.Handle(server, backend.ListRPC, s.list)
 	backend.Handle(server, backend.ScanRPC, s.scan)
-	backend.Handle(server, backend.PeekRPC, s.peek)
 	backend.Handle(server, backend.UsageRPC, s.usage)
 	backend.Handle(server, backend.GroupsRPC, s.groups)
 	backend.Handle(server, backend.ReportConsumersRPC, s.reportConsumers)
@@ -307,8 +306,8 @@ func (s *Server) refresh(call *rpc.Call, m *backend.Migration) (*backend.Refresh
 	if err != nil {
 		return nil, err
 	}
-	splittable, err := slot.Refresh(call.Context(), m.Partition, m.Account, m.Name)
-	return &backend.RefreshResponse{Splittable: splittable}, remoteError(slot, err)
+	err = slot.Refresh(call.Context(), m.Partition, m.Account, m.Name)
+	return &backend.RefreshResponse{}, remoteError(slot, err)
 }
 
 // prepareSplit serves MethodPrepareSplit, which prepares a partition for its next split.

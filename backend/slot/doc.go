@@ -66,7 +66,6 @@
 //	spill_repair.go       finding and replacing damaged segments
 //	spill_damaged.go      combining damaged copies
 //	spill_status.go       whether a member may still have an intact copy
-//	level12.go            the same for the last release
 //	spill_lost.go         counting the messages that no host can read
 //	spill_giveup.go       discarding a segment that is damaged on all hosts
 //

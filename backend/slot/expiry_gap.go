@@ -6,7 +6,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // This file is the leader's part in postponing expiry after the replicated time has jumped ahead. The state machine
@@ -18,11 +17,6 @@ const gapTolerance = time.Minute
 
 // gapCommand returns the command that opens a gap. It implements replication.Config.OnTimeJump.
 func (s *Slot) gapCommand(jumpMs int64) []byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state.Level() < feature.ClockJumps {
-		return nil
-	}
 	command := queue.Command{Kind: queue.KindOpenGap, Gap: &queue.Gap{LengthMs: jumpMs}}
 	return command.Encode()
 }

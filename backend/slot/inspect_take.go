@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"chasqui/backend/queue"
-	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 )
 
@@ -85,9 +84,7 @@ func (s *Slot) DeleteSpilled(ctx context.Context, c *queue.Command, first *queue
 	}
 	return s.tasks.Go(fmt.Sprintf("slot %d deletes stored messages", s.number), func(context.Context) {
 		execute := s.take
-		if s.level() < feature.Takes {
-			execute = s.deleteAtLevel12
-		} else if s.keepsDeleted(c.Partition) {
+		if s.keepsDeleted(c.Partition) {
 			execute = s.takeSingly
 		}
 		taken, err := execute(ctx, command)
@@ -127,10 +124,4 @@ func (s *Slot) keepsDeleted(id queue.PartitionID) bool {
 	defer s.mu.Unlock()
 	settings, _ := s.state.Settings(id)
 	return settings.KeepDeletedMs > 0
-}
-
-func (s *Slot) level() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.Level()
 }

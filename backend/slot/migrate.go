@@ -218,7 +218,7 @@ func (s *Slot) export(ctx context.Context, out *outgoingMigration) (frozenFor ti
 // announces it to the new slot. Then it spills a long backlog, so that little must be copied while the partition is
 // frozen. Each wait for the disk decrements diskWaitsLeft.
 func (s *Slot) prepareExport(ctx context.Context, out *outgoingMigration, diskWaitsLeft *int) error {
-	if _, err := s.Refresh(ctx, out.Partition, out.Account, out.Name); err != nil {
+	if err := s.Refresh(ctx, out.Partition, out.Account, out.Name); err != nil {
 		return err
 	}
 	announcement := queue.Import{Migration: out.Number} // an import without data
@@ -261,23 +261,17 @@ func (s *Slot) exportLimits(out *outgoingMigration, id queue.PartitionID,
 	return limits, !isSmallEnough
 }
 
-// Refresh gives a partition of this slot the latest settings from the catalog. account and name identify its queue. The
-// result is for callers that want to split the partition below feature.SplitsOnDisk. Such a split needs all messages in
-// memory, and splittable is true if they fit.
-func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) (splittable bool, err error) {
+// Refresh gives a partition of this slot the latest settings from the catalog. account and name identify its queue.
+func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) error {
 	location, err := s.migrator.Locate(ctx, id, account, name)
 	if err != nil {
-		return false, err
+		return err
 	}
 	if location.Configure == nil || location.Slot != s.number { // the queue is deleted, or the partition has left
-		return false, errors.New("the catalog has since placed the partition elsewhere")
+		return errors.New("the catalog has since placed the partition elsewhere")
 	}
-	if _, err := s.replica.Propose(ctx, location.Configure.Encode()); err != nil {
-		return false, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.Splittable(id, s.limits.ResidentMax, s.limits.Budget.Load().SplitBytesMax()), nil
+	_, err = s.replica.Propose(ctx, location.Configure.Encode())
+	return err
 }
 
 // copyWhileServing is step 2. Each round copies the segments that were created during the previous round, and adds them

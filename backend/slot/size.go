@@ -30,7 +30,6 @@ func (s *Slot) computeSize() {
 	s.budgetSource.ReportUnwritten(s.unwrittenBytes())
 	s.reportWaiting()
 	s.snapshotBytes.Store(totals.Encoded)
-	s.splitsWait.Store(totals.SplitsWait) // whether any split waits for messages to return from disk
 	if totals.Longest > s.limits.ResidentMax || s.limits.Budget.Load().Crowded() {
 		signal(s.backlog.spillWake)
 	}

@@ -197,12 +197,12 @@ func (s *Slot) repackBodies(ctx context.Context) {
 }
 
 // repack inlines the bodies of one partition, batch by batch. It stops when the queue has used up its share of
-// memory, unless a split needs the bodies. It continues after a read error, and returns the last such error at the end.
+// memory. It continues after a read error, and returns the last such error at the end.
 func (s *Slot) repack(ctx context.Context, r *queue.Repack) error {
 	var readErr error
 	// r.Next(seq) returns the batch of bodies that follows the sequence number seq.
 	for bodies := r.Next(0); len(bodies) > 0 && s.replica.IsLeader(); bodies = r.Next(bodies[len(bodies)-1].Seq) {
-		if !r.Split && !s.limits.Budget.Plan().MayInline(r.Partition.Queue) {
+		if !s.limits.Budget.Plan().MayInline(r.Partition.Queue) {
 			break
 		}
 		if err := s.newBodyReader(ctx).read(lackingBodies(bodies)); err != nil && !errors.Is(err, errBodyMoved) {

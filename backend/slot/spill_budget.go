@@ -142,7 +142,6 @@ func (s *Slot) budgetView(id queue.PartitionID) budget.Partition {
 		SegmentMessages: s.limits.SegmentMessages,
 		HasConsumers:    hasConsumers,
 		Locked:          lockedMessages > 0 && !atSizeLimit,
-		SplitPending:    s.state.SplitPending(id),
 		Backlogged:      s.state.HasMessagesToReload(id),
 	}
 }
@@ -159,20 +158,4 @@ func (s *Slot) NeedsFetch(id queue.PartitionID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state.NeedsFetch(id) && s.backlog.turns.MayFetch(s.limits.Budget.Plan(), s.budgetView(id))
-}
-
-// SplitsWait reports whether SendMustWait, below, may return true for any partition. It is cheap, because it does not
-// take the slot's lock.
-func (s *Slot) SplitsWait() bool { return s.splitsWait.Load() && s.replica.IsLeader() }
-
-// SendMustWait reports whether sends to a partition must be held back for a split. Before a partition is split, it
-// reloads all its messages, and spills nothing. If sends continued meanwhile, the split might never be done.
-func (s *Slot) SendMustWait(id queue.PartitionID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.state.SplitWaitsForDisk(id) {
-		return false
-	}
-	s.requestReload(id) // a new leader may not have begun to reload yet
-	return true
 }

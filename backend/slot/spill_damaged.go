@@ -145,10 +145,7 @@ func (s *Slot) queryDamagedCopy(ctx context.Context, member replicas.MemberName,
 // handleDamagedQuery encodes the response to a peer's queryDamagedCopy.
 func (s *Slot) handleDamagedQuery(ctx context.Context, segment *queue.Segment) []byte {
 	records, state := s.localDamagedCopy(ctx, segment)
-	s.mu.Lock()
-	level := s.state.Level()
-	s.mu.Unlock()
-	return encodeCopy(level, state, records)
+	return encodeCopy(state, records)
 }
 
 // localDamagedCopy returns the bytes of a segment that this host can read, and whether it may still get an intact copy.

@@ -10,7 +10,6 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -46,12 +45,6 @@ func (s *Slot) remind(t *testing.T, messages int, first, apart time.Duration) {
 // TestMessagesWithLongDelaysWaitOnTheDisk sends many, deletes two as people do who have looked at them, and receives
 // each other when it is due.
 func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
-	for _, deleteAt := range []int{feature.Takes - 1, level.Newest} {
-		testLongDelaysOnTheDisk(t, deleteAt)
-	}
-}
-
-func testLongDelaysOnTheDisk(t *testing.T, deleteAt int) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages, apart = 150, 4 * time.Minute
 		s := startWithReminders(t, messages, apart)
@@ -83,7 +76,6 @@ func testLongDelaysOnTheDisk(t *testing.T, deleteAt int) {
 			Partition: partition, SettingsVersion: 1, Kind: queue.KindDelete,
 			Deletes: []queue.Handle{found[at(gone[0])].ToDelete, stored.ToDelete},
 		}
-		(*machine)(s).SetLevel(deleteAt)
 		first := s.do(t, remove)
 		require.Equal(t, []queue.Code{queue.OK, queue.HandleExpired}, first.Codes)
 		deleted := make(chan *queue.Result, 1)

@@ -12,7 +12,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // A backlog on disk is reloaded in order. So a segment (a batch of messages) that is damaged on all hosts blocks the
@@ -199,13 +198,6 @@ func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	}
 	if len(damaged.possibleHolders) > 0 {
 		return 0, "hosts may still have it: " + strings.Join(damaged.describeHolders(), "; "), nil
-	}
-	s.mu.Lock()
-	level := s.state.Level()
-	s.mu.Unlock()
-	if segment.ID.OfLog() && level < feature.LogGaps {
-		return 0, "the messages of a log can be given up only after the upgrade of all hosts; until then, use " +
-			"\"chasqui log seek\" to skip them", nil
 	}
 	// Those of its messages whose bodies were given up before have been counted then.
 	countedBefore := segment.Messages - segment.MessagesWithBodies(func(id queue.SegmentID) bool {

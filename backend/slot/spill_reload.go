@@ -80,9 +80,6 @@ func newBacklog() backlog {
 func (s *Slot) requestReload(id queue.PartitionID) bool {
 	hasMessagesToReload := s.state.HasMessagesToReload(id)
 	s.noteConsumer(id)
-	if s.state.SplitPending(id) { // a split needs the evicted bodies in memory too
-		signal(s.backlog.repackWake)
-	}
 	// The question is only whether any segment is needed, so ask neededReloads for as few as possible.
 	const tenantsMax = 1
 	const withEarly = false

@@ -3,7 +3,6 @@ package slot
 import (
 	"fmt"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -29,13 +28,10 @@ const (
 	copyNoResponse
 )
 
-// encodeCopy returns the response to a query for a damaged copy, in a slot of a level:
+// encodeCopy returns the response to a query for a damaged copy:
 //
 //	[state], records
-func encodeCopy(level int, state copyState, records []byte) []byte {
-	if level < feature.CopyStates {
-		return encodeLevel12Copy(state, records)
-	}
+func encodeCopy(state copyState, records []byte) []byte {
 	var w msgpack.Writer
 	w.ArrayLen(1)
 	w.Uint64(uint64(state))
@@ -47,9 +43,6 @@ func encodeCopy(level int, state copyState, records []byte) []byte {
 func decodeCopy(response []byte) (state copyState, records []byte, err error) {
 	r := msgpack.NewReader(response)
 	r.ArrayExactly(1)
-	if r.Err() != nil {
-		return decodeLevel12Copy(response)
-	}
 	state = copyState(r.Uint8())
 	records = r.Bytes(segmentBytesMax)
 	return state, records, r.Finish()

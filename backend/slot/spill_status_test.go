@@ -4,14 +4,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/level"
 )
 
 func TestOnlyAHostThatHadAnIntactCopyConfirmsALoss(t *testing.T) {
 	const ofALaterRelease = copyNoResponse + 1
 	for _, sent := range []copyState{copyWasIntact, copyDiskHangs, copyNotApplied, copyNoResponse, ofALaterRelease} {
-		response := encodeCopy(level.Newest, sent, []byte("r"))
+		response := encodeCopy(sent, []byte("r"))
 		require.Equal(t, []byte{0x91, byte(sent), 0xc4, 1, 'r'}, response)
 		state, records, err := decodeCopy(response)
 		require.NoError(t, err)

@@ -41,7 +41,7 @@ type splitTask struct {
 // step, but for at most progressWait. account and name identify the partition's queue.
 func (s *Slot) PrepareSplit(ctx context.Context, id queue.PartitionID,
 	account, name string) (backend.SplitProgress, error) {
-	if _, err := s.Refresh(ctx, id, account, name); err != nil {
+	if err := s.Refresh(ctx, id, account, name); err != nil {
 		return backend.SplitProgress{}, err
 	}
 	s.mu.Lock()
@@ -69,7 +69,7 @@ func (s *Slot) splitProgress(id queue.PartitionID) backend.SplitProgress {
 	plan, ok := s.splitPlan(id)
 	switch {
 	case !ok:
-		return backend.SplitProgress{Blocker: "it is migrating, or its slot is being upgraded"}
+		return backend.SplitProgress{Blocker: "it is migrating"}
 	case plan.Undivided > 0:
 		return backend.SplitProgress{SegmentsLeft: plan.Undivided, Segments: plan.Segments}
 	case plan.Pending:

@@ -28,7 +28,7 @@ func TestOnlyLargeBodiesThatShrinkAreCompressed(t *testing.T) {
 		"a quarter less": {strings.Repeat("x", 2500) + filler.Text(7500), true},
 	} {
 		attributes := bytes.Repeat([]byte("a"), 2000)
-		sealed, compressed := encrypter.Encrypt(&Message{Body: []byte(test.body), Attributes: attributes}, true)
+		sealed, compressed := encrypter.Encrypt(&Message{Body: []byte(test.body), Attributes: attributes})
 		require.Equal(t, test.want, compressed, name)
 		require.Equal(t, test.want, len(sealed) < len(test.body)+len(attributes), name)
 		require.Greater(t, len(sealed), len(attributes), "attributes are not compressed")
@@ -42,9 +42,9 @@ func TestOnlyLargeBodiesThatShrinkAreCompressed(t *testing.T) {
 func TestTheVersionOfAMessageIsAuthenticated(t *testing.T) {
 	key := testKey(7, shop)
 	encrypter := &Encrypter{random: nodetest.RealHost(t).Random, key: key}
-	for _, mayCompress := range []bool{false, true} {
-		sealed, compressed := encrypter.Encrypt(&Message{Body: bytes.Repeat([]byte("x"), 1000)}, mayCompress)
-		require.Equal(t, mayCompress, compressed)
+	for size, isCompressed := range map[int]bool{1: false, 1000: true} {
+		sealed, compressed := encrypter.Encrypt(&Message{Body: bytes.Repeat([]byte("x"), size)})
+		require.Equal(t, isCompressed, compressed)
 		sealed[0] ^= version ^ versionCompressed
 		_, err := key.decrypt(sealed)
 		require.ErrorIs(t, err, errDamaged)

@@ -130,7 +130,7 @@ func TestFrontendsShareTheFirstDataKey(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []uint64{encrypter.DataKey()}, decrypter.DataKeys(),
 			"a new account has no messages that are not sealed")
-		sealed, _ := encrypter.Encrypt(&Message{Body: []byte("m")}, true)
+		sealed, _ := encrypter.Encrypt(&Message{Body: []byte("m")})
 		m, err := decrypter.Decrypt(encrypter.DataKey(), sealed)
 		require.NoError(t, err)
 		require.Equal(t, "m", string(m.Body))
@@ -147,12 +147,12 @@ func TestConsecutiveRequestsShareADerivedKey(t *testing.T) {
 		encrypter, err := d.Encrypter(t.Context(), queueWith(""))
 		require.NoError(t, err)
 		for range 3 {
-			text, _ := encrypter.Encrypt(&Message{Body: []byte("m")}, true)
+			text, _ := encrypter.Encrypt(&Message{Body: []byte("m")})
 			sealed = append(sealed, text)
 			halves[string(text[1:][:halfNonceBytes])]++
 			halves[string(text[1+halfNonceBytes:headBytes])]++
 		}
-		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}, true) }))
+		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}) }))
 	}
 	require.Len(t, halves, 1+len(sealed), "one first half, and a second half for each message")
 	decrypter, err := d.Decrypter(t.Context(), queueWith(""))
@@ -253,7 +253,7 @@ func TestAKeyManagementServiceGoesAway(t *testing.T) {
 		queue := queueWith("alias/shop")
 		s, err := d.Encrypter(t.Context(), queue)
 		require.NoError(t, err)
-		sealed, _ := s.Encrypt(&Message{Body: []byte("m")}, true)
+		sealed, _ := s.Encrypt(&Message{Body: []byte("m")})
 		asked := service.asked
 
 		service.refusal = ErrUnavailable
@@ -371,7 +371,7 @@ func TestAKeyOfAServiceIsRotated(t *testing.T) {
 		queue := queueWith("alias/shop")
 		s, err := d.Encrypter(t.Context(), queue)
 		require.NoError(t, err)
-		sealed, _ := s.Encrypt(&Message{Body: []byte("m")}, true)
+		sealed, _ := s.Encrypt(&Message{Body: []byte("m")})
 
 		both, err := first.WithNext(host.Random)
 		require.NoError(t, err)

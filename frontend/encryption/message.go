@@ -75,9 +75,9 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 // DataKey returns the id of the data key that encrypts.
 func (s *Encrypter) DataKey() uint64 { return s.key.id }
 
-// Encrypt encrypts a message. mayCompress says whether all hosts can read compressed messages.
-func (s *Encrypter) Encrypt(m *Message, mayCompress bool) (sealed []byte, isCompressed bool) {
-	if mayCompress && !s.hasOwnKey {
+// Encrypt encrypts a message.
+func (s *Encrypter) Encrypt(m *Message) (sealed []byte, isCompressed bool) {
+	if !s.hasOwnKey {
 		format := byte(versionCompressed)
 		text := m.Body
 		if m.BodyJSON != nil {

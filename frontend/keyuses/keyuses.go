@@ -19,7 +19,6 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 const (
@@ -62,7 +61,6 @@ type Table struct {
 	tasks   *node.Tasks
 	catalog Catalog
 	keys    Keys
-	level   func() int
 
 	mu      sync.Mutex // guards the fields below, and the entries
 	entries map[entryID]*entry
@@ -93,9 +91,9 @@ type entry struct {
 	reportedAt         time.Time
 }
 
-// New returns an empty Table. level returns the level of the cluster. The caller must call Close.
-func New(host node.Host, to Catalog, keys Keys, level func() int) *Table {
-	return &Table{host: host, tasks: host.Tasks.Group(), catalog: to, keys: keys, level: level,
+// New returns an empty Table. The caller must call Close.
+func New(host node.Host, to Catalog, keys Keys) *Table {
+	return &Table{host: host, tasks: host.Tasks.Group(), catalog: to, keys: keys,
 		entries: map[entryID]*entry{}}
 }
 
@@ -171,9 +169,6 @@ type pending struct {
 
 // report sends the entries that are due. After an error, the remaining ones stay due.
 func (t *Table) report(ctx context.Context, isDue func(*entry) bool) error {
-	if t.level() < feature.KeyUses {
-		return nil
-	}
 	due := slices.DeleteFunc(t.unreported(), func(p *pending) bool { return !isDue(&p.entry) })
 	for _, p := range due {
 		p.use = catalog.KeyUse{KeyUseID: p.id.stored(), Actions: p.actions, FirstMs: p.firstMs, LastMs: p.lastMs}

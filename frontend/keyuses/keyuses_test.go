@@ -15,14 +15,12 @@ import (
 
 	"chasqui/frontend/auth"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 )
 
-// cluster is the catalog, the keys and the level of a Table.
+// cluster is the catalog and the keys of a Table.
 type cluster struct {
 	mu             sync.Mutex
-	level          int
 	down, disabled bool
 	noted          []catalog.KeyUse
 }
@@ -46,12 +44,6 @@ func (c *cluster) CheckKeyValid(auth.Principal) error {
 	return nil
 }
 
-func (c *cluster) currentLevel() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.level
-}
-
 func (c *cluster) change(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,8 +65,8 @@ func requestTo(queue, action string) *Request {
 
 func withTable(t *testing.T, test func(*testing.T, *Table, *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{level: feature.KeyUses}
-		table := New(nodetest.RealHost(t), c, c, c.currentLevel)
+		c := &cluster{}
+		table := New(nodetest.RealHost(t), c, c)
 		defer table.Close()
 		test(t, table, c)
 	})
@@ -102,12 +94,10 @@ func TestNewsIsReportedSoonAndRepetitionsRarely(t *testing.T) {
 	})
 }
 
-func TestUsesWaitForTheLevelAndTheCatalog(t *testing.T) {
+func TestUsesWaitForTheCatalog(t *testing.T) {
 	withTable(t, func(t *testing.T, table *Table, c *cluster) {
-		c.level = feature.KeyUses - 1
+		c.down = true
 		table.Add(requestTo("orders", "SendMessage"))
-		require.Empty(t, c.notedWithin(time.Hour))
-		c.change(func() { c.level, c.down = feature.KeyUses, true })
 		require.Empty(t, c.notedWithin(time.Hour))
 		c.change(func() { c.down = false })
 		require.Len(t, c.notedWithin(Interval), 1)
@@ -155,7 +145,7 @@ func TestAnEntryTakesLittleMemory(t *testing.T) {
 
 func BenchmarkAdd(b *testing.B) {
 	c := new(cluster)
-	table := New(nodetest.RealHost(b), c, c, c.currentLevel)
+	table := New(nodetest.RealHost(b), c, c)
 	defer table.Close()
 	request := requestTo("orders", "SendMessage")
 	for b.Loop() {

@@ -54,10 +54,7 @@ func ServeSalvage(server *rpc.Server,
 
 // Ask sends the request to the frontend at address. The error is ErrNoQueue if there is no such queue.
 func (s *Salvage) Ask(ctx context.Context, client caller, address string) ([]Message, error) {
-	body, err := json.Marshal(struct {
-		*Salvage
-		Most int `json:"most"` // a frontend of level 12 requires a page size, which it then ignores
-	}{s, ScanMax})
+	body, err := json.Marshal(s)
 	if err != nil {
 		return nil, err
 	}

@@ -49,9 +49,9 @@ const (
 	DeadLetter Action = "dead-letter"
 	// Move moves them, each exactly once. A message arrives like a new one, but keeps its ID.
 	//
-	// Some queues cannot move messages among themselves: leaderless queues, those of different accounts, and all queues
-	// below level 13. Neither can a message move into or out of a log, except as a dead letter. The frontend then sends a
-	// copy with a new ID, and deletes the message. After a failure, it may be in both queues.
+	// Some queues cannot move messages among themselves: leaderless queues, and those of different accounts. Neither can a
+	// message move into or out of a log, except as a dead letter. The frontend then sends a copy with a new ID, and
+	// deletes the message. After a failure, it may be in both queues.
 	Move Action = "move"
 	// EraseAll erases all messages that the queue keeps after their delete. It needs the State Deleted, and no address.
 	EraseAll Action = "erase-all"

@@ -48,11 +48,6 @@ func (p *Policy) WithoutID() *Principal {
 // HasPaths reports whether the policy names a user or a role with a path, such as role/service-role/w, or a session.
 func (p *Policy) HasPaths() bool { return p.has(func(q principal) bool { return q.hasPath }) }
 
-// NamesSessions reports whether the policy names a single session of a role.
-func (p *Policy) NamesSessions() bool {
-	return p.has(func(q principal) bool { return q.session != "" })
-}
-
 // HasUnbound reports whether a stored policy names a user or a role in a way that gives no rights (isUnbound).
 func (p *Policy) HasUnbound(account, user string) bool {
 	return p.has(func(q principal) bool { return q.isUnbound() && q.account == account && q.user == user })

@@ -53,7 +53,6 @@
 //	plainjson.go         JSON documents, such as policies, that clients read back
 //	implicit.go          a header that only chasqui has
 //	outcome.go           another one: whether a failed request has had an effect
-//	level12.go           the same for the last release
 //
 // # Rules
 //

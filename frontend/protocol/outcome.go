@@ -52,22 +52,12 @@ func (r *SendMessageBatchResponse) failedEntries() []FailedEntry { return r.Fail
 
 func (r *BatchResult) failedEntries() []FailedEntry { return r.Failed }
 
-// OutcomeOf returns the outcome of a failed request, from the header and the message of the error.
-func OutcomeOf(header http.Header, message string) Outcome {
-	stated := header.Get(OutcomeHeader)
-	if stated == "" {
-		return level12Outcome(message)
-	}
-	return Outcome(stated)
-}
+// OutcomeOf returns the outcome of a failed request.
+func OutcomeOf(header http.Header) Outcome { return Outcome(header.Get(OutcomeHeader)) }
 
 // EntryOutcomeOf is OutcomeOf for the failed entry of a batch.
-func EntryOutcomeOf(header http.Header, id, message string) Outcome {
-	stated := header.Get(OutcomeHeader)
-	if stated == "" {
-		return level12Outcome(message)
-	}
-	for entry := range strings.SplitSeq(stated, ",") {
+func EntryOutcomeOf(header http.Header, id string) Outcome {
+	for entry := range strings.SplitSeq(header.Get(OutcomeHeader), ",") {
 		if outcome, found := strings.CutPrefix(strings.TrimSpace(entry), id+"="); found {
 			return Outcome(outcome)
 		}

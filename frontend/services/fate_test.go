@@ -158,8 +158,8 @@ var allErrors = map[string]errorRow{
 	// Users, backups, and the start of a host.
 	"metadata.ErrIdentityExists": {fate: foreign}, "metadata.ErrNoSuchIdentity": {fate: foreign},
 	"metadata.ErrInUse": {fate: foreign}, "metadata.ErrTooManyKeys": {fate: foreign},
-	"backend.ErrUpgrading": {fate: foreign}, "partitions.ErrBadCursor": {fate: foreign},
-	"backend.ErrCaptureGone": {fate: foreign}, "metadata.ErrOutdated": {fate: foreign},
+	"partitions.ErrBadCursor": {fate: foreign},
+	"backend.ErrCaptureGone":  {fate: foreign}, "metadata.ErrOutdated": {fate: foreign},
 	"node.ErrAddressInUse": {fate: foreign}, "node.ErrLocked": {fate: foreign}, "node.ErrDamaged": {fate: foreign},
 }
 

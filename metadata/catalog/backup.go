@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -40,7 +39,7 @@ type Backups struct {
 	// destinations. In both lists the newest entry is first.
 	Written []WrittenBackup
 	Reports []BackupReport
-	// Keyring says which copies of the keyring exist (feature.BackupPassphrases).
+	// Keyring says which copies of the keyring exist.
 	Keyring KeyringCopies
 }
 
@@ -57,8 +56,7 @@ const filledBytesMax = 512 << 10
 
 // Fields implements msgpack.Record.
 func (b *Backups) Fields(f *msgpack.Fields) {
-	withKeyring := !b.Keyring.isEmpty() && f.ReaderKnows(feature.BackupPassphrases)
-	optional := f.Begin(6, b.Turns.Version != 0, len(b.Written) > 0, len(b.Reports) > 0, withKeyring)
+	optional := f.Begin(6, b.Turns.Version != 0, len(b.Written) > 0, len(b.Reports) > 0, !b.Keyring.isEmpty())
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.RestoredID)
 	f.Int64(&b.RestoredMs)
@@ -215,7 +213,7 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		b.noteReport(n, c.nowMs)
 		return &Result{}
 	case SeriesBegun:
-		return b.beginSeries(n.turnID(), c.level)
+		return b.beginSeries(n.turnID(), c.old)
 	case TurnHeld, TurnEnded:
 		return b.Turns.applyNote(n)
 	case BackupMade:
@@ -253,7 +251,7 @@ func (c *Catalog) beginRestore(id uint64) {
 	if !c.old.restoreKeepsBackupTime {
 		b.LatestMs = 0 // the backups so far lack the restored queues
 	}
-	b.invalidateReports(InvalidatedByRestore, c.level)
+	b.invalidateReports(InvalidatedByRestore, c.old)
 	b.RestoredID = id
 	b.RestoredMs = c.nowMs
 	b.FilledQueues = nil

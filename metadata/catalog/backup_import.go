@@ -1,8 +1,6 @@
 package catalog
 
-import (
-	"chasqui/node/msgpack"
-)
+import "chasqui/node/msgpack"
 
 // This file recreates the record of a queue from a backup. Package backend/backup imports a queue in three steps:
 //
@@ -33,7 +31,7 @@ type ImportedFields struct {
 	Grown []uint16
 	// ImportDurationMs is the initial Queue.ImportDurationMs, by which the retention of messages is extended.
 	ImportDurationMs int64
-	// LastSequenceBase is Queue.LastSequenceBase of the record in the backup (feature.SequenceBases).
+	// LastSequenceBase is Queue.LastSequenceBase of the record in the backup.
 	LastSequenceBase uint64
 }
 

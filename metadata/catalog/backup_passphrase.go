@@ -9,7 +9,7 @@ import (
 
 // A backup is useless without the keyring (the file of master keys), which is on the same machines as the data. So the
 // operator either sets a passphrase, with which each backup then carries an encrypted copy of the keyring, or exports
-// the keyring after each rotation. This file records both (feature.BackupPassphrases), and says if neither was done.
+// the keyring after each rotation. This file records both, and says if neither was done.
 
 // BackupPassphrase is what frontends need to encrypt their keyring with the operator's passphrase. The zero value
 // stands for no passphrase.

@@ -3,7 +3,6 @@ package catalog
 import (
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -21,7 +20,7 @@ type BackupReport struct {
 	// Backup is the ID of the backup that a restore would use. If it is 0, Explain says why there is none.
 	Backup  uint64
 	Problem string
-	// Invalidation is set instead of Problem if the catalog has invalidated the report (feature.UnreplicatedTexts).
+	// Invalidation is set instead of Problem if the catalog has invalidated the report.
 	Invalidation Invalidation
 	// Serial is the serial number of the newest intact backup, which is its position in the series of scheduled backups.
 	// The value comes from the latest inspection that could read the destination.
@@ -58,13 +57,6 @@ func (r *BackupReport) Explain() string {
 	return r.Problem
 }
 
-// withText returns the report in the form of the levels below feature.UnreplicatedTexts, which have no Invalidation.
-func (r BackupReport) withText() BackupReport {
-	r.Problem = r.Explain()
-	r.Invalidation = NotInvalidated
-	return r
-}
-
 const (
 	// BackupReportsMax bounds Backups.Reports. The oldest report is forgotten first.
 	BackupReportsMax = 32
@@ -74,9 +66,6 @@ const (
 
 // Fields implements msgpack.Record.
 func (r *BackupReport) Fields(f *msgpack.Fields) {
-	if !f.ReaderKnows(feature.UnreplicatedTexts) {
-		r = new(r.withText())
-	}
 	optional := f.Begin(10, r.Invalidation != NotInvalidated)
 	f.Cut(&r.Destination, BackupReportBytesMax)
 	f.Cut(&r.Machine, BackupReportBytesMax)
@@ -183,7 +172,7 @@ func (b *Backups) noteReport(n *BackupNote, nowMs int64) {
 }
 
 // invalidateReports marks all reports as having no usable backup.
-func (b *Backups) invalidateReports(reason Invalidation, level int) {
+func (b *Backups) invalidateReports(reason Invalidation, old oldRules) {
 	b.Reports = slices.Clone(b.Reports)
 	for i := range b.Reports {
 		r := &b.Reports[i]
@@ -192,8 +181,9 @@ func (b *Backups) invalidateReports(reason Invalidation, level int) {
 		r.Serial = 0
 		r.Problem = ""
 		r.Invalidation = reason
-		if level < feature.UnreplicatedTexts {
-			*r = r.withText()
+		if old.replicatesTexts {
+			r.Problem = r.Explain()
+			r.Invalidation = NotInvalidated
 		}
 	}
 }

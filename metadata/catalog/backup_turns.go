@@ -148,7 +148,7 @@ func (b *Backups) noteWritten(id uint64) {
 
 // beginSeries starts a new series of backups, if turn is the ID of the current turn. The earlier backups then count as
 // those of another cluster.
-func (b *Backups) beginSeries(turn uint64, level int) *Result {
+func (b *Backups) beginSeries(turn uint64, old oldRules) *Result {
 	if b.Turns.Holder != turn {
 		return rejected(Conflict, "another backup has taken the turn")
 	}
@@ -156,6 +156,6 @@ func (b *Backups) beginSeries(turn uint64, level int) *Result {
 	b.Turns.Destinations = nil
 	b.LatestMs = 0
 	b.Turns.Version++
-	b.invalidateReports(InvalidatedByNewSeries, level)
+	b.invalidateReports(InvalidatedByNewSeries, old)
 	return &Result{}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -178,19 +177,6 @@ const (
 // the command, or 0 if every level at which this binary serves will do. The command must not be proposed while the
 // catalog has a lower level. A new kind, field or queue attribute needs a case here until its level is released.
 func (c *Command) Level() int {
-	// Newer features come first, so that a command with several features gets the highest level.
-	switch {
-	case c.Kind == KindSetIdentity && c.CooldownMs != 0:
-		return feature.AdvancedTime
-	case c.Kind == KindNoteKeyUses:
-		return feature.KeyUses
-	case c.Kind == KindTimeJump:
-		return feature.ClockJumps
-	case c.Note.isAboutKeyring() || c.Note.CarriesKeyring:
-		return feature.BackupPassphrases
-	case c.Imported.LastSequenceBase != 0:
-		return feature.SequenceBases
-	}
 	level, _ := c.Patch.Level()
 	return level
 }

@@ -5,8 +5,7 @@ package catalog
 // no dead-letter queue behind. For that, the missing queue must be the last reason for a rejection.
 
 // MissingTarget replaces a RedrivePolicy whose dead-letter queue does not exist. The catalog rejects such a command
-// after all its other checks. No real policy has this value, because it is not JSON. Frontends may send it from level
-// feature.MissingTargetLast on.
+// after all its other checks. No real policy has this value, because it is not JSON.
 const MissingTarget = "missing dead-letter queue"
 
 // checkTarget returns a rejection if the attributes have MissingTarget, or nil.

@@ -10,7 +10,6 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 
 	"github.com/stretchr/testify/require"
@@ -197,7 +196,7 @@ func TestReplicasStayEqual(t *testing.T) {
 			results, others := kept.Apply(now, operations), restored.Apply(now, operations)
 			for i := range results {
 				want, got := *results[i].(*catalog.Result), others[i].(*catalog.Result)
-				if groupLevel >= feature.UnreplicatedTexts && got.Detail == "" {
+				if got.Detail == "" {
 					want.Detail = ""
 				}
 				require.Equal(t, msgpack.Encode(&want), msgpack.Encode(got))

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -27,9 +26,6 @@ func (p *Patch) has(name string) bool { return slices.Contains(p.Given, name) }
 // Level returns the level that the patch needs, and the attribute that needs it, or 0 and "". The value does not
 // matter: a host that does not know an attribute cannot decode the command, and would miss all its changes.
 func (p *Patch) Level() (level int, name string) {
-	if p.has(attributeNameKeepDeleted) {
-		return feature.KeptMessages, attributeNameKeepDeleted
-	}
 	return 0, ""
 }
 

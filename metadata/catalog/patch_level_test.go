@@ -10,7 +10,7 @@ import (
 
 // The last release cannot decode a patch that names a later attribute, even with its default value.
 func TestAPatchWithAnUnreleasedAttributeNeedsANewLevel(t *testing.T) {
-	const lastReleasedAttribute = attributeNamePushBatchSize
+	const lastReleasedAttribute = attributeNameKeepDeleted
 	isReleased := true
 	for i := range attributeTable {
 		name := attributeTable[i].Name

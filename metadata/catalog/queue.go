@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -95,7 +94,7 @@ func (q *Queue) HasLeader() bool { return !q.Attributes.leaderless() }
 func (q *Queue) Fields(f *msgpack.Fields) {
 	hasPlacement := q.PlacementVersion != 0 || q.AsOf != 0 || len(q.Grown) > 0
 	imported := q.ImportedMs != 0 || q.Restoring || q.SuspendedURLs != ExternalURLs{}
-	withBases := len(q.SequenceBases) > 0 && f.ReaderKnows(feature.SequenceBases)
+	withBases := len(q.SequenceBases) > 0
 	optional := f.Begin(13,
 		true,                                     // RestoreMs
 		q.LogID != 0,                             // LogID

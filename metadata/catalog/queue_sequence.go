@@ -7,7 +7,7 @@ import (
 
 // Consumers of a FIFO queue may remember the last sequence number of each message group, and drop messages with lower
 // numbers. The partitions of a restored queue count from 1 again, so frontends add a base to the numbers that clients
-// see (feature.SequenceBases).
+// see.
 //
 // The backup cannot supply that base: the lost cluster has issued numbers after it, and so may another cluster into
 // which it was restored. So the base is the time in nanoseconds since 1970. No partition issues a number each

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"chasqui/node/level/feature"
 )
 
 // This file executes the commands that create, change and purge queues, by the rules of SQS.
@@ -62,7 +60,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	}
 	if command.Kind == KindImportQueue {
 		command.Imported.applyTo(q)
-		if q.FIFO && c.level >= feature.SequenceBases {
+		if q.FIFO && !c.old.noSequenceBases {
 			q.SequenceBases = importedSequenceBases(&command.Imported, c.nowMs)
 		}
 	}

@@ -75,6 +75,12 @@ type oldRules struct {
 	keepsOutdatedAddresses bool
 	// The IDs and key fingerprints of backups are not recorded.
 	noBackupIDs bool
+	// A restored FIFO queue gets no SequenceBases.
+	noSequenceBases bool
+	// The explanations of results and of invalidated backup reports are part of the replicated state.
+	replicatesTexts bool
+	// Deletion protection allows a shorter retention.
+	unprotectedRetention bool
 }
 
 // oldRulesAt returns the rules of a level.
@@ -102,5 +108,8 @@ func oldRulesAt(level int) oldRules {
 		restoreKeepsBackupTime:    level < 11,
 		keepsOutdatedAddresses:    level < 11,
 		noBackupIDs:               level < 12,
+		noSequenceBases:           level < 13,
+		replicatesTexts:           level < 13,
+		unprotectedRetention:      level < 13,
 	}
 }

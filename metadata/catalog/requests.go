@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/btree"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -14,8 +13,8 @@ import (
 // retries a command because the response was lost, it gets the cached result, and the command is not executed again.
 // The cache is part of the replicated state, so it survives a change of leader.
 //
-// From feature.UnreplicatedTexts on, that excludes Result.Detail, which a release may reword. A replica keeps these
-// texts in its memory, but they are in no snapshot or digest, and do not decide which results the cache drops.
+// That excludes Result.Detail, which a release may reword. A replica keeps these texts in its memory, but they
+// are in no snapshot or digest, and do not decide which results the cache drops.
 
 const (
 	// RequestKeep is how long a result stays in the cache, by the time in the Raft log entries. Clients stop retrying much
@@ -100,22 +99,22 @@ func (c *Catalog) remember(id RequestID, result *Result) {
 	m := &c.results
 	m.lastNumber++
 	m.add(&resultRecord{id: id, number: m.lastNumber, appliedMs: c.nowMs, result: result})
-	for m.byAge.Len() > RequestsMax || (!c.old.noResultBytesLimit && m.countedBytes(c.level) > requestBytesMax) {
+	for m.byAge.Len() > RequestsMax || (!c.old.noResultBytesLimit && m.countedBytes(c.old) > requestBytesMax) {
 		m.forgetOldest()
 	}
 }
 
 // countedBytes returns the size that counts against requestBytesMax.
-func (m *resultCache) countedBytes(level int) int {
-	if level < feature.UnreplicatedTexts {
+func (m *resultCache) countedBytes(old oldRules) int {
+	if old.replicatesTexts {
 		return m.bytes + m.detailBytes
 	}
 	return m.bytes
 }
 
 // replicated returns the encoded part of a cached result that a snapshot has.
-func (r *cachedResult) replicated(level int) []byte {
-	if level < feature.UnreplicatedTexts && r.detail != "" {
+func (r *cachedResult) replicated(old oldRules) []byte {
+	if old.replicatesTexts && r.detail != "" {
 		return msgpack.Encode(r.decode())
 	}
 	return r.encoded

@@ -85,8 +85,7 @@ type Result struct {
 	Attribute string
 	// Detail explains the code to a person. It is "" if the code needs no explanation.
 	//
-	// It is not replicated state, so code must not depend on it (requests.go). Below feature.UnreplicatedTexts it is, so
-	// the texts must not be reworded as long as this binary runs beside a release of such a level.
+	// It is not replicated state, so code must not depend on it (requests.go).
 	Detail string
 }
 

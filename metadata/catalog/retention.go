@@ -1,7 +1,5 @@
 package catalog
 
-import "chasqui/node/level/feature"
-
 // A shorter retention deletes messages as permanently as a purge does. So deletion protection rejects it too, however
 // old the messages are: those that are young enough now would expire a moment later.
 
@@ -36,7 +34,7 @@ func (a *Attributes) logShortenedBy(next *Attributes) string {
 // checkProtectedRetention returns a rejection if the attributes in next would delete protected messages, or nil. A
 // command may turn off the protection and shorten the retention at once.
 func (c *Catalog) checkProtectedRetention(q *Queue, next *Attributes) *Result {
-	if c.level < feature.ProtectedRetention || q.Restoring {
+	if c.old.unprotectedRetention || q.Restoring {
 		return nil
 	}
 	reject := func(attribute, protected string) *Result {

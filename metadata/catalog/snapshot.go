@@ -178,7 +178,7 @@ func (c *Catalog) writeDataFrames(f *frameWriter) {
 	writeTree(f, frameIdentity, c.identities.changes)
 	writeTree(f, frameDataKey, c.dataKeys)
 	c.results.byAge.Ascend(func(r cachedResult) bool {
-		f.encodedFrame(frameRequest, r.replicated(c.level))
+		f.encodedFrame(frameRequest, r.replicated(c.old))
 		return f.err == nil
 	})
 	c.trail.events.Ascend(func(r *encodedEvent) bool {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -33,8 +32,8 @@ func TestTheWordingOfRejectionsIsNotReplicatedState(t *testing.T) {
 		require.NoError(t, err)
 		return b.Bytes()
 	}
-	for _, level := range []int{feature.UnreplicatedTexts - 1, feature.UnreplicatedTexts} {
-		isCurrent := level == feature.UnreplicatedTexts
+	for _, level := range []int{12, 13} {
+		isCurrent := level == 13
 		short, long := withWording("short", level), withWording("a much longer wording", level)
 		require.Equal(t, isCurrent, bytes.Equal(snapshotOf(short), snapshotOf(long)), "level %d", level)
 
@@ -48,8 +47,8 @@ func TestTheWordingOfRejectionsIsNotReplicatedState(t *testing.T) {
 	}
 
 	short, long := withWording("short", 12), withWording("a much longer wording", 12)
-	short.SetLevel(feature.UnreplicatedTexts)
-	long.SetLevel(feature.UnreplicatedTexts)
+	short.SetLevel(13)
+	long.SetLevel(13)
 	require.Equal(t, snapshotOf(short), snapshotOf(long), "the texts from before the rise count no longer")
 }
 
@@ -57,13 +56,12 @@ func TestAnInvalidatedReportStoresItsReasonAsANumber(t *testing.T) {
 	const text = "its backups are from before the restore into this cluster"
 	invalidatedAt := func(level int) *BackupReport {
 		b := Backups{Reports: []BackupReport{{Destination: "d", Problem: "an earlier problem"}}}
-		b.invalidateReports(InvalidatedByRestore, level)
+		b.invalidateReports(InvalidatedByRestore, oldRulesAt(level))
 		return &b.Reports[0]
 	}
-	old, current := invalidatedAt(12), invalidatedAt(feature.UnreplicatedTexts)
+	old, current := invalidatedAt(12), invalidatedAt(13)
 	require.Equal(t, &BackupReport{Destination: "d", Problem: text}, old)
 	require.Equal(t, &BackupReport{Destination: "d", Invalidation: InvalidatedByRestore}, current)
-	require.Equal(t, msgpack.Encode(old), msgpack.EncodeFor(12, current))
 
 	var decoded BackupReport
 	require.NoError(t, msgpack.Decode(msgpack.Encode(current), &decoded))

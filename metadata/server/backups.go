@@ -8,7 +8,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // This file tells operators about their backups. Machines inspect the destinations to which they write backups, and
@@ -88,10 +87,7 @@ func backupProblems(backups *catalog.Backups, now time.Time) (problems []health.
 }
 
 // keyringProblems returns a warning if the backups would be unreadable after the loss of the cluster's machines.
-func keyringProblems(backups *catalog.Backups, level int) []health.Problem {
-	if level < feature.BackupPassphrases { // the catalog can record neither remedy yet
-		return nil
-	}
+func keyringProblems(backups *catalog.Backups) []health.Problem {
 	var text string
 	switch backups.KeyringRisk() {
 	case catalog.NoKeyringRisk:

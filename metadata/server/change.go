@@ -7,7 +7,6 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -78,10 +77,7 @@ func (cs *catalogService) prepare(ctx context.Context, command *catalog.Command)
 		command.Deletion.RestoreMs = min(command.Deletion.RestoreMs, cs.cfg.RestoreWindow.Milliseconds())
 	case catalog.KindSetIdentity:
 		// Access keys expire by the real time. If a test has advanced the catalog's time, they must not be deleted early.
-		command.CooldownMs = 0
-		if cs.level() >= feature.AdvancedTime {
-			command.CooldownMs = cs.host.QueueTimeAhead().Milliseconds()
-		}
+		command.CooldownMs = cs.host.QueueTimeAhead().Milliseconds()
 	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetVIPs,
 		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport, catalog.KindNoteRemoval:
 		command.CooldownMs = 0

@@ -104,10 +104,8 @@ type Config struct {
 	Migrate func(ctx context.Context, address string, m *catalog.Migration) (Progress, error)
 	// FetchLoad fetches a slot's request rates. known is false if they are not available now. Required if Migrate is set.
 	FetchLoad func(ctx context.Context, address string, slot uint16) (load placement.SlotLoad, known bool)
-	// RefreshPartition makes a partition apply the latest settings of its queue q. splittable says whether the partition
-	// could be split in two now, below feature.SplitsOnDisk. Required if Migrate is set.
-	RefreshPartition func(ctx context.Context, address string, q *catalog.Queue,
-		partition uint16) (splittable bool, err error)
+	// RefreshPartition makes a partition apply the latest settings of its queue q. Required if Migrate is set.
+	RefreshPartition func(ctx context.Context, address string, q *catalog.Queue, partition uint16) error
 	// PrepareSplit starts or continues to prepare a partition for a split, which a FIFO or exactly-once queue needs to get
 	// another partition. The call may take a second. Required if Migrate is set.
 	PrepareSplit func(ctx context.Context, address string, q *catalog.Queue, partition uint16) (SplitProgress, error)

@@ -16,8 +16,8 @@
 // The metadata hosts manage the first cell. Each further cell has its own managers, which run the same Server on a
 // catalog without queues.
 //
-// The level is the protocol version on which all hosts have agreed. A constant such as feature.ClockJumps is the level
-// from which a feature may be used.
+// The level is the protocol version on which all hosts have agreed. A constant such as feature.ErasedBytes is the
+// level from which a feature may be used.
 //
 // # Terms
 //

@@ -46,7 +46,7 @@ func (s *Server) findProblems(now time.Time) []health.Problem {
 	problems = append(problems, s.shardProblems(now)...)
 	problems = append(problems, s.restarts.problems(now)...)
 	problems = append(problems, backupProblems(&v.backups, s.catalogTime(now))...)
-	problems = append(problems, keyringProblems(&v.backups, s.level())...)
+	problems = append(problems, keyringProblems(&v.backups)...)
 	// Other hosts report their own problems in heartbeats. This host is a metadata host and sends none, so it adds the
 	// most important of its own problems here.
 	for _, local := range s.host.Problems.Problems() {

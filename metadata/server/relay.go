@@ -27,13 +27,11 @@ func (s *Server) relay(ctx context.Context, info *metadata.HeartbeatInfo) *metad
 	if leader == "" {
 		return nil
 	}
-	relayed := *info
-	relayed.Problems = info.Problems.ForLevel(s.level())
 
 	ctx, cancel := context.WithTimeout(ctx, metadata.RelayTimeout)
 	defer cancel()
 	response := new(metadata.HeartbeatResponse)
-	body, err := s.caller.Call(ctx, leader, metadata.MethodHeartbeat, msgpack.Encode(&relayed))
+	body, err := s.caller.Call(ctx, leader, metadata.MethodHeartbeat, msgpack.Encode(info))
 	if err == nil {
 		err = msgpack.Decode(body, response)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // This file gives a busy queue another partition. A standard queue simply gets a new, empty partition. A queue that
@@ -64,14 +63,6 @@ func (cs *catalogService) prepareSplit(ctx context.Context, m *catalog.Migration
 // askToPrepareSplit calls the leader of the partition's slot.
 func (cs *catalogService) askToPrepareSplit(ctx context.Context, q *catalog.Queue,
 	partition uint16) (progress SplitProgress, err error) {
-	if cs.level() < feature.SplitsOnDisk {
-		splittable, err := cs.refreshPartition(ctx, q, partition)
-		if !splittable {
-			progress.Blocker = "some of its messages are being moved to another queue, or it has a long backlog and the " +
-				"upgrade of the cluster is not complete"
-		}
-		return progress, err
-	}
 	address, err := cs.slotLeaderAddress(q.Slots[partition])
 	if err != nil {
 		return progress, err
@@ -91,7 +82,7 @@ func (cs *catalogService) notifyGrowth(m *catalog.Migration) {
 		if q == nil {
 			return
 		}
-		if _, err := cs.refreshPartition(ctx, q, m.Partition); err != nil {
+		if err := cs.refreshPartition(ctx, q, m.Partition); err != nil {
 			cs.host.Log.Info("a partition does not know yet that its queue has grown",
 				"queue", q.Name, "partition", m.Partition, "error", err)
 		}
@@ -108,13 +99,11 @@ func (cs *catalogService) queueOfPartition(m *catalog.Migration) (q *catalog.Que
 	return q
 }
 
-// refreshPartition makes a partition apply the latest settings of its queue, and reports whether the partition can be
-// split.
-func (cs *catalogService) refreshPartition(ctx context.Context, q *catalog.Queue,
-	partition uint16) (splittable bool, err error) {
+// refreshPartition makes a partition apply the latest settings of its queue.
+func (cs *catalogService) refreshPartition(ctx context.Context, q *catalog.Queue, partition uint16) error {
 	address, err := cs.slotLeaderAddress(q.Slots[partition])
 	if err != nil {
-		return false, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMigrateTimeout)
 	defer cancel()

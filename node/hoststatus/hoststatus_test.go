@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/real"
 	"chasqui/node/rpc"
@@ -85,12 +84,4 @@ func TestLongTextsAreCut(t *testing.T) {
 	var got Status
 	require.NoError(t, msgpack.Decode(msgpack.Encode(&status), &got))
 	require.Len(t, got.Detail, detailMax)
-}
-
-func TestAnEarlierProgramGetsNoBootID(t *testing.T) {
-	for level, want := range map[int]string{feature.BootIDs - 1: "", feature.BootIDs: "kernel"} {
-		var got Vitals
-		require.NoError(t, msgpack.Decode(msgpack.EncodeFor(level, &Vitals{BootID: "kernel"}), &got))
-		require.Equal(t, want, got.BootID)
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -29,15 +28,13 @@ func (p *Problems) Fields(f *msgpack.Fields) {
 		return !one.Code.Unhealthy() && !f.ReaderKnows(one.Code.Level())
 	})
 	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
-		optional := f.Begin(4, !problem.Details.IsZero() && f.ReaderKnows(feature.ProblemDetails))
+		optional := f.Begin(4, !problem.Details.IsZero())
 		f.Cut((*string)(&problem.Code), codeMax)
 		f.Cut(&problem.Subject, health.SubjectMax)
 		f.Cut(&problem.Text, health.TextMax)
 		f.Duration(&problem.Age, time.Millisecond)
 		if optional > 0 {
 			detailsFields(f, &problem.Details)
-		} else if f.Reads() {
-			problem.Details = parseLevel12(problem.Code, problem.Text)
 		}
 	})
 	if f.Reads() {

@@ -3,7 +3,6 @@ package hoststatus
 import (
 	"time"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -21,13 +20,13 @@ type Vitals struct {
 	MemoryBytes, MemoryMax int64
 	// Busy is the host's recent CPU utilization in percent. Hosts send it from the feature level that introduced cells.
 	Busy int
-	// BootID is node.Host.BootID. Hosts send it from feature.BootIDs on.
+	// BootID is node.Host.BootID.
 	BootID string
 }
 
 // Fields implements msgpack.Record.
 func (v *Vitals) Fields(f *msgpack.Fields) {
-	later := f.Begin(7, v.Busy > 0, v.BootID != "" && f.ReaderKnows(feature.BootIDs))
+	later := f.Begin(7, v.Busy > 0, v.BootID != "")
 	f.Cut(&v.Version, textMax)
 	f.Int64(&v.FreeBytes)
 	f.Int64(&v.JournalBytes)

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 )
 
 // This file has the interface that a replicated state machine implements, the format of log entries, and the adapter
@@ -184,7 +183,7 @@ type fsm struct {
 // decoded, because this replica must not continue with a state that differs from that of the others.
 func (f *fsm) Apply(log *raft.Log) any {
 	defer f.lastApplied.Store(log.Index)
-	if f.groupLevel() >= feature.TermHistories { // so that all replicas begin their histories with the same command
+	if f.groupLevel() >= historiesLevel { // so that all replicas begin their histories with the same command
 		f.history = f.history.add(log)
 	}
 	f.countGrowth(len(log.Data))

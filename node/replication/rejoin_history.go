@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 )
 
 // A leader that has lost committed entries is normally detected when it asks a follower to truncate them
@@ -20,9 +19,12 @@ import (
 //
 // So a snapshot says which commands (entries for the state machine) it contains of each of the latest terms. The
 // follower looks there for its own last committed command, before Raft reads the snapshot. The history follows the head
-// of the snapshot (snapshot_machine.go), from the level feature.TermHistories on. All integers are little-endian:
+// of the snapshot (snapshot_machine.go), from historiesLevel on. All integers are little-endian:
 //
 //	count(4) | count times: term(8) | first index(8) | last index(8) | hash of the first command(8)
+
+// historiesLevel is the first level whose snapshots have a history.
+const historiesLevel = 13
 
 // historyTermsMax is how many terms a history keeps. A loss before them is not detected.
 const historyTermsMax = 128
@@ -63,7 +65,7 @@ func (h termHistory) reachesBackTo(command logEnd) bool {
 }
 
 func (h termHistory) write(w io.Writer, groupLevel int) error {
-	if groupLevel < feature.TermHistories {
+	if groupLevel < historiesLevel {
 		return nil
 	}
 	if err := binary.Write(w, binary.LittleEndian, uint32(len(h))); err != nil {
@@ -73,7 +75,7 @@ func (h termHistory) write(w io.Writer, groupLevel int) error {
 }
 
 func readHistory(r io.Reader, groupLevel int) (termHistory, error) {
-	if groupLevel < feature.TermHistories {
+	if groupLevel < historiesLevel {
 		return nil, nil
 	}
 	var count uint32

@@ -13,7 +13,6 @@ import (
 
 	"chasqui/node/health"
 	"chasqui/node/identity"
-	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -21,10 +20,10 @@ import (
 func clusterWithHistory(t *testing.T) *testCluster {
 	cfg := testConfig()
 	cfg.TrailingBytes = 1
-	cfg.Level = func() int { return feature.TermHistories }
+	cfg.Level = func() int { return historiesLevel }
 	c := newTestCluster(t, 3, cfg)
 	leader := c.leader(t)
-	eventually(t, "the level rises", func() bool { return leader.replica.Status().Level == feature.TermHistories })
+	eventually(t, "the level rises", func() bool { return leader.replica.Status().Level == historiesLevel })
 	propose(t, leader, "kept")
 	c.requireEqualStates(t, []string{"kept"})
 	return c
@@ -117,8 +116,8 @@ func TestAHistoryIsBoundedAndSurvivesASnapshot(t *testing.T) {
 	require.Len(t, history, historyTermsMax)
 	require.False(t, history.reachesBackTo(logEnd{term: 1, index: 1}))
 
-	snapshot := bytes.NewBuffer(fsmSnapshot{level: feature.TermHistories}.head())
-	require.NoError(t, history.write(snapshot, feature.TermHistories))
+	snapshot := bytes.NewBuffer(fsmSnapshot{level: historiesLevel}.head())
+	require.NoError(t, history.write(snapshot, historiesLevel))
 	snapshot.WriteString("state")
 	want := snapshot.String()
 	got, complete := peekHistory(snapshot)
@@ -127,6 +126,6 @@ func TestAHistoryIsBoundedAndSurvivesASnapshot(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, string(content))
 
-	require.NoError(t, history.write(snapshot, feature.TermHistories-1))
+	require.NoError(t, history.write(snapshot, historiesLevel-1))
 	require.Zero(t, snapshot.Len(), "an earlier program could not read it")
 }

@@ -32,9 +32,6 @@ import (
 const (
 	chunkFirst = 1
 	chunkLast  = 2
-	// chunkPolls says that the sender accepts Raft's result in the response to any chunk, and polls if the response to
-	// the last chunk is empty. Every sender does so, and only receivers of level 12 still read the flag.
-	chunkPolls = 4
 )
 
 const (
@@ -77,7 +74,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 		e.u32(t.replicaNumber(id))
 		e.u64(transferID)
 		e.u64(offset)
-		e.u8(flagIf(isFirst, chunkFirst) | flagIf(reachedEnd, chunkLast) | chunkPolls)
+		e.u8(flagIf(isFirst, chunkFirst) | flagIf(reachedEnd, chunkLast))
 		if isFirst {
 			e.installHeader(req)
 		}

@@ -180,14 +180,14 @@ func (c *Call) successResponse(body []byte) responseFrame {
 	size := headerBytes + len(body)
 	limit := c.conn.config.MaxFrameBytes
 	if size > limit {
-		return errorResponse(errorf(CodeInternal, "response of %d bytes, the limit is %d", size, limit), c.CallerLevel())
+		return errorResponse(errorf(CodeInternal, "response of %d bytes, the limit is %d", size, limit))
 	}
 	return responseFrame{kind: frameResponse, body: body}
 }
 
 // Fail responds with an error. If err wraps a *RemoteError, the caller gets that error with all its fields. Any other
 // error is sent as CodeInternal, with its text.
-func (c *Call) Fail(err error) { c.respond(errorResponse(err, c.CallerLevel())) }
+func (c *Call) Fail(err error) { c.respond(errorResponse(err)) }
 
 // respond completes the call, and appends its response to the write buffer. If the buffer overflows, the client is not
 // reading its responses, and the connection is closed.

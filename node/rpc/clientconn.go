@@ -283,9 +283,6 @@ func (c *clientConn) giveUpLocked(id uint64, call pendingCall, cause error) erro
 
 // readResponses delivers responses to their callers until the connection fails, and returns the reason.
 func (c *clientConn) readResponses(r *bufio.Reader) error {
-	c.mu.Lock()
-	serverLevel := c.serverLevels.Newest
-	c.mu.Unlock()
 	for {
 		f, err := readFrame(r, c.config.MaxFrameBytes)
 		if err != nil {
@@ -306,7 +303,7 @@ func (c *clientConn) readResponses(r *bufio.Reader) error {
 		}
 		var remote *RemoteError
 		if f.kind != frameResponse {
-			remote, err = f.remoteError(serverLevel)
+			remote, err = f.remoteError()
 			if err != nil {
 				c.host.Log.Warn("rpc server sent a bad frame", "error", err)
 				return fmt.Errorf("read: %w", err)

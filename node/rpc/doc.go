@@ -38,7 +38,7 @@
 //
 //   - frame.go: the wire format
 //   - errors.go: the outcomes of a call, and the error codes of handlers
-//   - errorframe.go: the errors of handlers on the wire. level12.go converts them for the last release
+//   - errorframe.go: the errors of handlers on the wire
 //   - config.go: limits and timeouts
 //
 // Shared by both ends of a connection:

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -32,14 +31,11 @@ func (e *detailedError) Fields(f *msgpack.Fields) {
 	f.Int(&e.NeededLevel)
 }
 
-// errorResponse returns the frame that responds with err to a caller of a level.
-func errorResponse(err error, callerLevel int) responseFrame {
+// errorResponse returns the frame that responds with err.
+func errorResponse(err error) responseFrame {
 	remote := &RemoteError{Code: CodeInternal}
 	if !errors.As(err, &remote) {
 		remote.Message = err.Error()
-	}
-	if callerLevel < feature.ErrorDetails {
-		remote = remote.forLevel12()
 	}
 	if remote.Leader != (Hint{}) || remote.NeededLevel != 0 {
 		body := msgpack.Encode((*detailedError)(remote))
@@ -49,9 +45,9 @@ func errorResponse(err error, callerLevel int) responseFrame {
 	return responseFrame{kind: frameError, code: uint16(remote.Code), body: []byte(message)}
 }
 
-// remoteError returns the content of an error frame or a detailed error frame from a server of a level. The frame's
-// method field holds the error code. The second result is errBadFrame if the body is malformed.
-func (f frame) remoteError(serverLevel int) (*RemoteError, error) {
+// remoteError returns the content of an error frame or a detailed error frame. The frame's method field holds the error
+// code. The second result is errBadFrame if the body is malformed.
+func (f frame) remoteError() (*RemoteError, error) {
 	remote := &RemoteError{Code: Code(f.method)}
 	if f.kind == frameDetailedError {
 		if err := msgpack.Decode(f.body, (*detailedError)(remote)); err != nil {
@@ -60,8 +56,5 @@ func (f frame) remoteError(serverLevel int) (*RemoteError, error) {
 		return remote, nil
 	}
 	remote.Message = string(f.body)
-	if serverLevel < feature.ErrorDetails {
-		remote.parseLevel12()
-	}
 	return remote, nil
 }

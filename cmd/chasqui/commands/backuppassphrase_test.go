@@ -170,23 +170,6 @@ func TestWithoutAPassphraseEachActiveKeyMustBeExported(t *testing.T) {
 	})
 }
 
-func TestBelowItsLevelNoPassphraseIsSetOrAskedFor(t *testing.T) {
-	drill.Run(t, "", func(d *drill.Drill) {
-		d.Write("words", "correct horse")
-		d.AloneWithBackups("data", "--found-level 12 --hold-level")
-		d.Run("backup saved")
-		require.False(d, hasFinding(d, keyringNotCopied))
-		require.Contains(d, d.Said("keyring set-passphrase data/keyring --passphrase words"), "level 13")
-		for _, step := range []string{"add", "rotate"} {
-			d.Run("keyring " + step + " data/keyring")
-			d.Restart("alone", "")
-			d.AwaitCommand("queue ls")
-		}
-		require.Contains(d, d.Said("keyring forget data/keyring"), "no key was retired")
-		require.NotContains(d, d.Read("data/keyring"), "retired", "the earlier release could not read the file")
-	})
-}
-
 func TestAnAdoptionKeepsThePassphrase(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		d.Write("words", "correct horse")

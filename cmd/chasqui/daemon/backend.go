@@ -18,10 +18,8 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/hoststatus"
 	"chasqui/node/identity"
 	"chasqui/node/level"
-	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
 
@@ -168,13 +166,11 @@ func (c *BackendCommand) start(p *role) (slots func() int, err error) {
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
 		vitals.Busy = busy.Percent()
-		if service.Level() >= feature.BootIDs {
-			vitals.BootID = p.host.BootID
-		}
+		vitals.BootID = p.host.BootID
 		return metadata.HeartbeatInfo{
 			Host: self, Boot: p.folder.Boot, DurableFrame: replicas.JournalSequence(), ClockMs: p.host.Clock.Now().UnixMilli(),
 			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Vitals: vitals,
-			Problems: hoststatus.Problems(service.Problems()).ForLevel(service.Level()),
+			Problems: service.Problems(),
 		}
 	}
 	registrar := metadata.NewRegistrar(p.host, p.client, managers, describe, func(topology metadata.Topology) {

@@ -31,8 +31,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/drain"
-	"chasqui/node/hoststatus"
-	"chasqui/node/level/feature"
 )
 
 // shutdownTimeout bounds the wait for requests under way when a frontend stops.
@@ -196,7 +194,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 				"(see chasqui keyring --help). To accept any key, use --auth off")
 		}
 		server.EnableAuth(known)
-		uses := keyuses.New(p.host, client, known, cache.Level)
+		uses := keyuses.New(p.host, client, known)
 		p.atStop(uses.Close)
 		server.RecordKeyUses(uses)
 	}
@@ -249,7 +247,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		})
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
-	logouts := metadata.NewLogoutStore(p.host, p.client, hosts, cache)
+	logouts := metadata.NewLogoutStore(p.host, p.client, hosts)
 	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts, installed); err != nil {
 		return "", err
 	}
@@ -285,10 +283,8 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	p.followLevel(cache.Level)
 	announcer := metadata.NewAnnouncer(p.host, p.client, hosts, func() metadata.EdgeInfo {
 		vitals := readVitals()
-		if cache.Level() >= feature.BootIDs {
-			vitals.BootID = p.host.BootID
-		}
-		problems := hoststatus.Problems(p.host.Problems.Problems()).ForLevel(cache.Level())
+		vitals.BootID = p.host.BootID
+		problems := p.host.Problems.Problems()
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
 			Connections: server.Connections(), Draining: server.Draining(), Pushes: pusher.Active(), PID: os.Getpid(),

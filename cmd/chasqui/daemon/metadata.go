@@ -345,7 +345,7 @@ func reachPartitions(p *role, cfg *server.Config) {
 		}
 		return load, err == nil && answer.Known
 	}
-	cfg.RefreshPartition = func(ctx context.Context, address string, q *catalog.Queue, partition uint16) (bool, error) {
+	cfg.RefreshPartition = func(ctx context.Context, address string, q *catalog.Queue, partition uint16) error {
 		return backend.Refresh(ctx, p.client, address, addressPartition(q, partition))
 	}
 	cfg.PrepareSplit = func(ctx context.Context, address string, q *catalog.Queue,

@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -40,7 +39,7 @@ type Frontend struct {
 	Plain                     string
 	NeedsKey, BehindHTTPProxy bool
 	HasKeyring                bool
-	// Console is how browsers reach the web console (feature.ConsoleTransport).
+	// Console is how browsers reach the web console.
 	Console Transport
 }
 
@@ -49,16 +48,15 @@ type Transport uint8
 
 // The transports. The numbers are part of the RPC.
 const (
-	TransportUnknown Transport = 0 // an earlier version does not report it
-	TransportLocal   Transport = 1 // the service is disabled, or has a loopback address
-	TransportTLS     Transport = 2
-	TransportProxy   Transport = 3 // plain HTTP, from an HTTP proxy
-	TransportPlain   Transport = 4
+	TransportLocal Transport = 1 // the service is disabled, or has a loopback address
+	TransportTLS   Transport = 2
+	TransportProxy Transport = 3 // plain HTTP, from an HTTP proxy
+	TransportPlain Transport = 4
 )
 
 // Fields implements msgpack.Record.
 func (s *Setup) Fields(f *msgpack.Fields) {
-	optional := f.Begin(11, f.ReaderKnows(feature.ConsoleTransport))
+	f.Begin(12)
 	f.Cut(&s.ID, textBytesMax)
 	f.Time(&s.Now)
 	f.Time(&s.Scraped)
@@ -70,9 +68,7 @@ func (s *Setup) Fields(f *msgpack.Fields) {
 	f.Bool(&s.NeedsKey)
 	f.Bool(&s.BehindHTTPProxy)
 	f.Bool(&s.HasKeyring)
-	if optional > 0 {
-		msgpack.Number(f, &s.Console, math.MaxUint8)
-	}
+	msgpack.Number(f, &s.Console, math.MaxUint8)
 }
 
 // Serve makes server answer the question. describe may be called concurrently.

@@ -30,7 +30,11 @@ var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a re
 
 // corrected has what is not as it was released, on purpose: what the test below calls missing, and the reason. Tell
 // users in docs/changelog.md.
-var corrected = map[string]string{}
+var corrected = map[string]string{
+	"chasqui schedule ls --control":                  "it was hidden, and had no effect",
+	"chasqui schedule rm --control":                  "it was hidden, and had no effect",
+	"chasqui status -o json: .not_examined[] string": "it was printed only during an upgrade from level 12",
+}
 
 // needs ends the names of lines that say what must be given. It may become less, and not more.
 const needs = " needs"

@@ -74,7 +74,6 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodWait:    {"backend_wait", backendHost},
 	backend.MethodStats:   {"backend_stats", backendHost},
 	backend.MethodList:    {"backend_list", backendHost},
-	backend.MethodPeek:    {"backend_peek", backendHost},
 	backend.MethodScan:    {"backend_scan", backendHost},
 	backend.MethodUsage:   {"backend_usage", backendHost},
 	backend.MethodGroups:  {"backend_groups", backendHost},
@@ -210,7 +209,6 @@ var callers = map[rpc.Method][]string{
 	backend.MethodHistory: {frontendHost, operator},
 	backend.MethodList:    {frontendHost, operator},
 	backend.MethodUsage:   {operator},
-	backend.MethodPeek:    {frontendHost},
 	backend.MethodScan:    {frontendHost, operator}, // operators cannot read sealed messages
 	backend.MethodGroups:  {frontendHost, operator},
 

@@ -114,9 +114,7 @@ func TestEachCheckTurnsBad(t *testing.T) {
 			}
 		}},
 		{"copies", notSeen, "unknown whether c", func(s *survey) { s.status.Backends[2].Vitals.BootID = "" }},
-		{"copies", notSeen, "earlier", func(s *survey) { s.status.Backends[2].Vitals.BootID, s.Level = "", 12 }},
 		{"zones", toDo, "share the machine a", func(s *survey) { s.status.Backends[1].Vitals.BootID = "a" }},
-		{"disks", notSeen, "report this: c", func(s *survey) { s.status.Backends[2].Vitals.Level = 12 }},
 		{"clocks", notSeen, "a single machine", func(s *survey) {
 			for i := range s.hosts {
 				s.hosts[i].bootID = "a"
@@ -137,7 +135,6 @@ func TestEachCheckTurnsBad(t *testing.T) {
 		{"tls", fine, "", func(s *survey) { s.hosts[2].isFrontend, s.hosts[2].Frontend = false, hostsetup.Frontend{} }},
 		{"tls", toDo, "console", func(s *survey) { s.hosts[1].Console = hostsetup.TransportPlain }},
 		{"tls", notSeen, "console", func(s *survey) { s.hosts[1].Console = hostsetup.TransportProxy }},
-		{"tls", notSeen, "earlier", func(s *survey) { s.hosts[1].Console = hostsetup.TransportUnknown }},
 		{"access", toDo, "accepted: b", func(s *survey) { s.hosts[1].NeedsKey, s.hosts[0].err = false, os.ErrClosed }},
 		{"access", toDo, "KEY", func(s *survey) { s.rootPrograms = listing{[]string{"KEY"}, os.ErrClosed} }},
 		{"access", notSeen, "no answer", func(s *survey) { s.rootPrograms.err = os.ErrClosed }},

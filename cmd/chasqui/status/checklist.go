@@ -13,7 +13,6 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/hostsetup"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/rpc"
 )
@@ -68,14 +67,9 @@ func byHand(text string) func(*survey) Check {
 	return func(*survey) Check { return unseen(text, "") }
 }
 
-// errEarlierVersion means that a host of the last release lacks the facts for a check.
-var errEarlierVersion = errors.New("an earlier version does not report this")
-
 func unanswered(err error) Check {
 	check := Check{Result: notSeen, Text: "no answer (" + rpc.Reason(err) + ")", Unanswered: true}
-	if errors.Is(err, errEarlierVersion) {
-		check.Text = err.Error()
-	} else if errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) {
 		check.Text = "no answer within --timeout"
 	}
 	return check
@@ -147,8 +141,6 @@ func (s *survey) checkCopies() Check {
 		return todo(text, "Use three machines (docs/cluster.md), or rely on backups and add --skip copies.")
 	case len(s.frontends()) == 0 || s.status.FrontendsShareMachine() || slices.ContainsFunc(s.Hosts, isLastFrontend):
 		return todo(text, "Run frontends on at least two machines.")
-	case !s.Survives.Machine && s.Level < feature.BootIDs:
-		return unanswered(errEarlierVersion)
 	case !s.Survives.Machine:
 		return unseen(text, "Make sure that each host has a machine of its own.")
 	}
@@ -211,12 +203,10 @@ func checkConsoleTLS(transport hostsetup.Transport) Check {
 	case hostsetup.TransportProxy:
 		return unseen("TLS for the web console depends on a proxy in front of the frontends",
 			"Make the proxy accept only TLS, and allow only the proxy to reach the --admin address.")
-	case hostsetup.TransportPlain:
+	default:
 		return todo("the web console is served to other machines over plain HTTP",
 			"Set --certificate, or --console-certificate for a single frontend, or give --admin a loopback address "+
 				"(docs/security/tls.md).")
-	default:
-		return unanswered(errEarlierVersion)
 	}
 }
 
@@ -253,11 +243,7 @@ func (s *survey) checkDisks() Check {
 		slowest = max(slowest, s.hosts[i].MeanSync)
 	}
 	text := fmt.Sprintf("fsyncs take up to %.1f ms on average", slowest.Seconds()*1000)
-	unexamined := s.hostsWithUnexaminedDisks()
 	return bySetup(s.hosts, good("all disks have free space, and "+text), func(h *surveyedHost) Check {
-		if h.MeanSync <= meanSyncMax && slices.Contains(unexamined, h.id) {
-			return unanswered(errEarlierVersion)
-		}
 		return todoIf(h.MeanSync > meanSyncMax, text, "Use local SSDs: every acknowledged message waits for an fsync.")
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // A copy of the keyring is fine if it can restore a backup that is made now, and the latest backup. A new backup is
@@ -42,9 +41,6 @@ const (
 func (s *survey) askAboutKeyring(ctx context.Context, client *metadata.Client, copied *encryption.Keyring) testedCopy {
 	if copied != nil {
 		return s.testCopy(ctx, client, copied)
-	}
-	if s.Level < feature.BackupPassphrases {
-		return testedCopy{}
 	}
 	backups, err := client.Backups(ctx)
 	if err != nil {

@@ -64,9 +64,6 @@ func (r *Report) summary(paint painter) string {
 	if r.Survives != nil {
 		text += "it " + r.Survives.Text + "\n"
 	}
-	for _, what := range r.NotExamined {
-		text += "not examined: " + what + "\n"
-	}
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"
 	}

@@ -36,23 +36,8 @@ func (r *Report) conclude() {
 	if r.status != nil {
 		r.Survives = new(r.survival())
 	}
-	r.NotExamined = nil
-	if ids := r.hostsWithUnexaminedDisks(); len(ids) > 0 {
-		r.NotExamined = append(r.NotExamined, "whether a restart keeps the data of "+strings.Join(ids, ", ")+
-			" (an earlier version does not report this)")
-	}
 	r.diagnosis.DropSymptoms()
 	r.Verdict, r.Problems, r.Healthy = r.headline(), r.diagnosis.Findings(), r.diagnosis.Healthy()
-}
-
-// hostsWithUnexaminedDisks returns the hosts with data whose programs cannot report health.DataVolatile.
-func (r *Report) hostsWithUnexaminedDisks() (ids []string) {
-	for _, h := range r.Hosts {
-		if h.FreeBytes != nil && h.level < health.DataVolatile.Level() {
-			ids = append(ids, h.ID)
-		}
-	}
-	return ids
 }
 
 // survival does not count on hosts that have not answered this command. The metadata hosts notice a failure later.

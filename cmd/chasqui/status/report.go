@@ -33,8 +33,6 @@ type Report struct {
 	LevelNote string `json:"level_note,omitempty"`
 	// Survives says which further loss the cluster would survive. It is nil if no metadata host answers.
 	Survives *metadata.Survival `json:"survives,omitempty"`
-	// NotExamined names what the command could not look at, apart from hosts that do not answer.
-	NotExamined []string `json:"not_examined,omitempty"`
 	// Backup is nil if no backup is known to be restorable. Its age does not affect Healthy.
 	Backup *Backup `json:"backup,omitempty"`
 	// BackupDestinations has what machines have last found in the destinations of dated backups.
@@ -97,7 +95,6 @@ type hostReport struct {
 	MemoryMax    int64   `json:"message_memory_limit_bytes,omitempty"`
 
 	// level is the newest level of the host's program, or 0 if it is unknown.
-	level  int
 	bootID string
 	// stopped is true for a silent host that was drained first. That is no problem, but nothing is known of its health.
 	stopped bool
@@ -237,7 +234,7 @@ func (r *Report) addVitals(status *metadata.Status) {
 			h.FreeBytes = &v.FreeBytes // also if it is 0
 		}
 		h.MemoryBytes, h.MemoryMax = v.MemoryBytes, v.MemoryMax
-		h.level, h.bootID = v.Level, v.BootID
+		h.bootID = v.BootID
 	}
 }
 

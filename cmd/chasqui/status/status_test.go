@@ -15,7 +15,6 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
-	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -276,24 +275,21 @@ func TestVolatileDataIsAProblemOfAHealthyCluster(t *testing.T) {
 	require.True(t, r.Healthy)
 }
 
-func TestWhatWasNotExaminedIsNotCalledHealthy(t *testing.T) {
-	r := newReport(time.Now(), []hostReport{{ID: "old", Healthy: true, FreeBytes: new(int64), level: 12}})
+func TestADrainedFrontendThatHasStoppedIsNoProblem(t *testing.T) {
+	r := newReport(time.Now(), []hostReport{{ID: "a", Healthy: true}})
 	r.addEdge(metadata.EdgeViews{{EdgeInfo: metadata.EdgeInfo{ID: "drained", Draining: true}, AgeMs: 60_000}})
 	r.conclude()
 	require.True(t, r.Healthy)
-	require.Contains(t, r.summary(cli.Painter(io.Discard)), "\nnot examined: whether a restart keeps the data of old ")
 	require.Regexp(t, "drained +stopped", r.tables(leastTables))
 }
 
 // The web console asks no host directly.
 func TestTheStatusHasTheProblemsOfMetadataHosts(t *testing.T) {
 	member := metadata.MemberStatus{ID: "m", Reachable: true, Problems: hoststatus.Problems{{Code: health.DiskFull}}}
-	for level, want := range map[int]int{feature.MemberProblems - 1: 0, feature.MemberProblems: 1} {
-		var got metadata.Status
-		sent := &metadata.Status{Members: []metadata.MemberStatus{member}}
-		require.NoError(t, msgpack.Decode(msgpack.EncodeFor(level, sent), &got))
-		r := newReport(time.Now(), nil)
-		r.diagnosis.AddStatus(&got)
-		require.Len(t, r.diagnosis.Findings(), want)
-	}
+	var got metadata.Status
+	sent := &metadata.Status{Members: []metadata.MemberStatus{member}}
+	require.NoError(t, msgpack.Decode(msgpack.Encode(sent), &got))
+	r := newReport(time.Now(), nil)
+	r.diagnosis.AddStatus(&got)
+	require.Len(t, r.diagnosis.Findings(), 1)
 }

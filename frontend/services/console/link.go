@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,10 +82,8 @@ func readToken(secrets [][]byte, token string, now time.Time) (g grant, ok bool)
 	}
 	at := bytes.LastIndexByte(holder, '\n')
 	number, err := strconv.ParseUint(string(holder[at+1:]), 10, 64)
-	if at >= 0 && err == nil {
-		return grant{string(holder[:at]), readOnly, metadata.Login(number)}, true
+	if at < 0 || err != nil {
+		return grant{}, false
 	}
-	// The link of an earlier release names no login, so the token itself must identify one.
-	login := metadata.NewLogin(time.Unix(seconds, 0), crc32.ChecksumIEEE([]byte(text)))
-	return grant{string(holder), readOnly, login}, true
+	return grant{string(holder[:at]), readOnly, metadata.Login(number)}, true
 }

@@ -1,8 +1,6 @@
 package console
 
 import (
-	"encoding/base64"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -53,17 +51,14 @@ func TestALogoutEndsTheLinkAndAllItsSessions(t *testing.T) {
 		_, token, _ := strings.Cut(Link(secret, "", "alice", false, now, c.host.Random), "#login=")
 		return token
 	}
-	name := base64.RawURLEncoding.EncodeToString([]byte("alice"))
-	ofLevel12 := signed(secret, fmt.Sprintf("%s.%d", name, now.Add(LinkValid).Unix()))
-	for _, token := range []string{newToken(), ofLevel12} {
-		owner, _ := logIn(token)
-		thief, _ := logIn(token)
-		require.Contains(t, thief.get("me").Body.String(), `"alice"`)
-		require.Equal(t, http.StatusOK, owner.send(newPost("logout", "{}")).Code)
-		require.Equal(t, http.StatusUnauthorized, thief.get("me").Code)
-		_, status := logIn(token)
-		require.Equal(t, http.StatusUnauthorized, status)
-		_, status = logIn(newToken())
-		require.Equal(t, http.StatusOK, status, "a new link works, even within the same second")
-	}
+	token := newToken()
+	owner, _ := logIn(token)
+	thief, _ := logIn(token)
+	require.Contains(t, thief.get("me").Body.String(), `"alice"`)
+	require.Equal(t, http.StatusOK, owner.send(newPost("logout", "{}")).Code)
+	require.Equal(t, http.StatusUnauthorized, thief.get("me").Code)
+	_, status := logIn(token)
+	require.Equal(t, http.StatusUnauthorized, status)
+	_, status = logIn(newToken())
+	require.Equal(t, http.StatusOK, status, "a new link works, even within the same second")
 }

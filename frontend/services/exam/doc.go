@@ -9,6 +9,6 @@
 // Reading order: surprise.go (the kinds of surprises, and the choice of messages), step.go (the text form of a
 // surprise), trace.go (surprises that a message has met in production), exam.go (the handling of one request), event.go
 // (the record), verdict.go (the bugs), habits.go (how the consumers behaved, and which surprises they met), report.go,
-// text.go and junit.go (the report), level12.go (traces of the last release). Package search chooses the
+// text.go and junit.go (the report), trace_texts.go (old traces). Package search chooses the
 // surprises of the next run.
 package exam

@@ -112,7 +112,7 @@ func (r *replay) leave(what string) {
 func (r *replay) add(m tracedEvent) {
 	kind := m.Kind
 	if kind == "" {
-		kind = level12Kind(m.Event)
+		kind = kindOfText(m.Event)
 	}
 	switch kind {
 	case history.NameReceived:

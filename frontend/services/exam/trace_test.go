@@ -45,7 +45,7 @@ func TestATraceOfLevel12HasOnlyTexts(t *testing.T) {
 		"a delete was refused, because the consumer had taken too long": history.NameDeleteRefused,
 		"received too often: on its way to the dead-letter queue d":     history.NameUnknown,
 	} {
-		require.Equal(t, want, level12Kind(text), text)
+		require.Equal(t, want, kindOfText(text), text)
 	}
 }
 

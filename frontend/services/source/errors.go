@@ -70,7 +70,7 @@ func refusalOf(response *http.Response, body []byte, now time.Time) *refusal {
 	r.code = cmp.Or(r.code, code)
 	r.final = isOfMessage(r.code) || r.status == http.StatusRequestEntityTooLarge
 	r.undecided = r.status >= http.StatusInternalServerError && r.status != http.StatusServiceUnavailable ||
-		isUndecided(r.code, protocol.OutcomeOf(response.Header, named.Message))
+		isUndecided(r.code, protocol.OutcomeOf(response.Header))
 	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil {
 		r.skew = now.Sub(date)
 	}

@@ -208,7 +208,7 @@ func (c *client) send(ctx context.Context, batch []outgoing) (refused map[string
 	for _, f := range answer.Failed {
 		if r := refused[f.ID]; r != nil {
 			r.code, r.final = f.Code, f.SenderFault && isOfMessage(f.Code)
-			r.undecided = isUndecided(f.Code, protocol.EntryOutcomeOf(header, f.ID, f.Message))
+			r.undecided = isUndecided(f.Code, protocol.EntryOutcomeOf(header, f.ID))
 		}
 	}
 	for _, taken := range answer.Successful {

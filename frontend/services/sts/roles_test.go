@@ -23,7 +23,6 @@ import (
 	"chasqui/frontend/services/servicetest"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/nodetest"
 )
 
@@ -142,10 +141,6 @@ func TestAPolicyCanNameOneSessionOfARole(t *testing.T) {
 
 	w.SetRole(func(i *catalog.Identity) { i.UniqueID = "a new role of the same name" })
 	require.ErrorContains(t, send(), "AccessDenied")
-
-	w.Agreed.Store(feature.SessionPrincipals - 1)
-	_, upgrading := protect(w)
-	require.ErrorContains(t, allow(sdk.Client(upgrading, [2]string{"ROOT", "secret"}), "deploy/pod-3"), "upgraded")
 }
 
 func TestWhoGetsNoSession(t *testing.T) {

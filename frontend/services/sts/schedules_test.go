@@ -14,7 +14,6 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 func TestAScheduleBelongsToItsUserOrRole(t *testing.T) {
@@ -29,7 +28,7 @@ func TestAScheduleBelongsToItsUserOrRole(t *testing.T) {
 			w.Slots[i].SetLevel(level)
 		}
 	}
-	setLevel(feature.ScheduleOwners - 1)
+	setLevel(12)
 	_, endpoint := protect(w)
 	root, ann := sdk.Client(endpoint, [2]string{"ROOT", "secret"}), sdk.Client(endpoint, [2]string{"ANN", "secret"})
 	session := func(name string) *sqs.Client {
@@ -51,7 +50,7 @@ func TestAScheduleBelongsToItsUserOrRole(t *testing.T) {
 	require.NoError(t, put(session("pod-1"), "nightly", "old"), "an earlier level must keep its result")
 	require.NoError(t, put(ann, "weekly", "old"))
 
-	setLevel(feature.ScheduleOwners)
+	setLevel(13)
 	for name, other := range map[string]*sqs.Client{"nightly": ann, "weekly": session("pod-1")} {
 		require.ErrorContains(t, put(other, name, "stolen"), "belongs to another user or role")
 		require.ErrorContains(t, put(root, name, "stolen"), "belongs to another user or role")

@@ -7,7 +7,6 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // A FIFO topic is a log, which normally drops a message once all subscriptions have read it. With an ArchivePolicy, the
@@ -40,14 +39,6 @@ func parseArchivePolicy(value string, fifo bool, _ settings) (string, error) {
 	}
 	_, err = shortText(value, fifo, nil)
 	return value, err
-}
-
-// checkArchiveLevel returns an error if changes turn on an archive while some hosts would not keep its messages.
-func (s *Service) checkArchiveLevel(changes settings) error {
-	if changes[topicArchive] != "" && s.records.Level() < feature.TopicArchives {
-		return errors.New(topicArchive + ": it can be set once the upgrade of all hosts is complete")
-	}
-	return nil
 }
 
 // archiveRetention returns how long the archive of a topic keeps messages, or 0 if it has none.

@@ -257,7 +257,7 @@ func (s *Service) changesOf(
 		}
 		changes[a.Name], of[a.Name] = value, value
 	}
-	return changes, s.checkArchiveLevel(changes)
+	return changes, nil
 }
 
 // sameSetting reports whether a stored setting of a topic or a subscription is equal to a given one.

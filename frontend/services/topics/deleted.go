@@ -14,7 +14,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // A queue that was deleted by mistake can be restored for some time. Meanwhile its topics deliver to it as usual, with
@@ -27,9 +26,6 @@ const deletedNamedMax, deletedNoticeKeep = 8, time.Minute
 
 // findDeleted returns the last record of a deleted queue that can be restored, or metadata.ErrNoSuchQueue.
 func (s *Service) findDeleted(ctx context.Context, to queue.Target) (*catalog.Queue, error) {
-	if s.records.Level() < feature.DeliveryToDeleted {
-		return nil, metadata.ErrNoSuchQueue
-	}
 	return s.subscriptions.DeletedQueue(ctx, to.Account, to.Name)
 }
 

@@ -11,7 +11,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 )
 
 // A subscription outlives its queue. If that queue is gone for good, and the subscription has no dead-letter queue, its
@@ -77,9 +76,6 @@ func (c *audienceCache) put(found *audience, version uint64) *audience {
 // audienceOf returns the audience of a standard topic. version is the version of the topic's catalog at some time
 // after the request has arrived.
 func (s *Service) audienceOf(ctx context.Context, t *topic, version uint64) *audience {
-	if s.records.Level() < feature.PresentQueues {
-		return &audience{live: t.subscriptions}
-	}
 	cached, cachedVersion := t.audience.get()
 	if outdated := t.audience.outdated.Swap(false); cached != nil && !outdated {
 		hasShards := catalog.ShardOf(t.record.ID) != 0

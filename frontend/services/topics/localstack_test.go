@@ -10,7 +10,7 @@ import (
 
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
-	"chasqui/node/level/feature"
+	"chasqui/metadata/catalog"
 )
 
 func TestAQueueARNWithSNSIsAcceptedOnlyWithoutAuthentication(t *testing.T) {
@@ -29,16 +29,15 @@ func TestAQueueARNWithSNSIsAcceptedOnlyWithoutAuthentication(t *testing.T) {
 
 func TestAQueueHasOneSubscriptionWhateverRegionItsARNHas(t *testing.T) {
 	for _, c := range []struct {
-		firstLevel int
-		regions    []string
+		isOld   bool // the first subscription is filed under the ARN of its request, as before level 13
+		regions []string
 	}{
-		{feature.SubscriberKeys, []string{"eu-west-2", "us-east-1", "ap-south-1", "eu-west-2"}},
-		{feature.SubscriberKeys - 1, []string{"eu-west-2", "eu-west-2"}},
-		{feature.SubscriberKeys - 1, []string{"us-west-2", "eu-west-2"}}, // the first is the region of the server
+		{false, []string{"eu-west-2", "us-east-1", "ap-south-1", "eu-west-2"}},
+		{true, []string{"eu-west-2", "eu-west-2"}},
+		{true, []string{"us-west-2", "eu-west-2"}}, // the first is the region of the server
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := servicetest.NewWorld(t)
-			w.Agreed.Store(int64(c.firstLevel))
 			client := w.WithServices(t)
 			topic := client.Topic("CreateTopic", "Name", "events").Get(t, "TopicArn")
 			arnIn := func(region string) string { return "arn:aws:sqs:" + region + ":" + testAccount + ":worker" }
@@ -47,13 +46,15 @@ func TestAQueueHasOneSubscriptionWhateverRegionItsARNHas(t *testing.T) {
 				return response.Get(t, "SubscriptionArn")
 			}
 			first := subscribe(c.regions[0])
-			stored, err := w.SubscriptionsTo(t.Context(), testAccount, "events", arnIn(c.regions[0]))
-			require.NoError(t, err)
-			if c.firstLevel < feature.SubscriberKeys {
-				require.Len(t, stored, 1, "earlier frontends must find it")
+			if c.isOld {
+				stored, err := w.Subscriptions(t.Context(), testAccount, "events")
+				require.NoError(t, err)
+				w.Change(t, &catalog.Command{
+					Kind: catalog.KindSetAttributes, Account: testAccount, Name: stored[0].Name,
+					Patch: catalog.Patch{Given: []string{"PushUrl"}, Values: catalog.Attributes{PushUrl: arnIn(c.regions[0])}},
+				})
 			}
 
-			w.Agreed.Store(feature.SubscriberKeys)
 			time.Sleep(time.Minute)
 			for _, region := range c.regions[1:] {
 				require.Equal(t, first, subscribe(region), region)

@@ -11,7 +11,6 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
-	"chasqui/node/level/feature"
 )
 
 // The URL of an HTTPS subscriber may have a user and a password. The subscription stores its endpoint without the
@@ -20,7 +19,7 @@ import (
 // loginSettings returns the settings that store the "user:password" of a subscriber of a topic, which may be "". Equal
 // logins have equal settings.
 func (s *Service) loginSettings(ctx context.Context, account, topic, login string) (settings, error) {
-	if login == "" || s.records.Level() < feature.SealedPasswords {
+	if login == "" {
 		return settings{subscriptionBasicAuth: login, subscriptionSealedAuth: ""}, nil
 	}
 	sealed, err := s.frontend.Keys().EncryptQueueSecret(ctx, account, loginScope(topic), basicAuth(login))
@@ -78,7 +77,7 @@ func (lostPassword) Unwrap() error   { return encryption.ErrCannotDecrypt }
 
 // SealPassword implements push.Topics.
 func (s *Service) SealPassword(ctx context.Context, record *catalog.Queue) error {
-	if !catalog.IsHTTPSubscription(record.Name) || s.records.Level() < feature.SealedPasswords {
+	if !catalog.IsHTTPSubscription(record.Name) {
 		return nil
 	}
 	set, err := settingsOf(record)

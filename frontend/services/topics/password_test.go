@@ -1,6 +1,7 @@
 package topics_test
 
 import (
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,7 +10,7 @@ import (
 
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/services/servicetest"
-	"chasqui/node/level/feature"
+	"chasqui/metadata/catalog"
 )
 
 func TestAPasswordOfAnEarlierLevelIsEncryptedAfterTheUpgrade(t *testing.T) {
@@ -18,24 +19,27 @@ func TestAPasswordOfAnEarlierLevelIsEncryptedAfterTheUpgrade(t *testing.T) {
 		var err error
 		w.Keyring, err = encryption.NewKeyring(w.Host.Random)
 		require.NoError(t, err)
-		w.Agreed.Store(feature.SealedPasswords - 1)
 		c := w.WithServices(t, servicetest.AllowPush, servicetest.WithoutSignatures)
 		topic := c.Topic("CreateTopic", "Name", "orders").Get(t, "TopicArn")
 		subscribe := func() {
 			c.Topic("Subscribe", "TopicArn", topic, "Protocol", "https", "Endpoint", "https://sealed:hunter2@shop/")
 		}
-		stored := func() string {
+		record := func() *catalog.Queue {
 			subscriptions, err := w.Subscriptions(t.Context(), testAccount, "orders")
 			require.NoError(t, err)
 			require.Len(t, subscriptions, 1)
-			return subscriptions[0].Attributes.Topic
+			return subscriptions[0]
 		}
+		stored := func() string { return record().Attributes.Topic }
 		subscribe()
-		c.PushTo(w, nil)
-		time.Sleep(time.Minute)
-		require.Contains(t, stored(), `"Login":"sealed:hunter2"`, "earlier frontends must be able to send it")
+		plain := regexp.MustCompile(`"SealedLogin":"[^"]*"`).ReplaceAllString(stored(), `"Login":"sealed:hunter2"`)
+		w.Change(t, &catalog.Command{
+			Kind: catalog.KindSetAttributes, Account: testAccount, Name: record().Name,
+			Patch: catalog.Patch{Given: []string{"Topic"}, Values: catalog.Attributes{Topic: plain}},
+		})
+		require.Contains(t, stored(), "hunter2")
 
-		w.Agreed.Store(feature.SealedPasswords)
+		c.PushTo(w, nil)
 		time.Sleep(5 * time.Minute)
 		sealed := stored()
 		require.NotContains(t, sealed, "hunter2")

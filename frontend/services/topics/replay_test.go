@@ -16,7 +16,6 @@ import (
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/sns"
-	"chasqui/node/level/feature"
 )
 
 // archived is a FIFO topic with an archive, and a raw subscription of the queue ledger.fifo.
@@ -360,7 +359,5 @@ func TestInvalidArchivesAndReplaysAreRejected(t *testing.T) {
 		week := servicetest.WithAttributes("ArchivePolicy", `{"MessageRetentionPeriod":7}`)
 		require.Contains(t, a.RefusesTopic("CreateTopic", slices.Concat(week, []string{"Name", "plain"})...),
 			"only a FIFO topic")
-		a.w.Agreed.Store(feature.TopicArchives - 1)
-		require.Contains(t, a.RefusesTopic("SetTopicAttributes", a.archiving(`{"MessageRetentionPeriod":7}`)...), "upgrade")
 	})
 }

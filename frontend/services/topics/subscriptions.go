@@ -19,7 +19,6 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 // Settings of subscriptions that are no attributes.
@@ -38,8 +37,8 @@ const (
 	subscriptionBaseURL = "Base"
 	// subscriptionAsked is when an endpoint got a message with a link that has a secret.
 	subscriptionAsked = "Asked"
-	// subscriptionSealedAuth is the encrypted Authorization header of an HTTPS server (password.go). Below
-	// feature.SealedPasswords, subscriptionBasicAuth has the user and the password instead.
+	// subscriptionSealedAuth is the encrypted Authorization header of an HTTPS server (password.go). In the records
+	// of earlier releases, subscriptionBasicAuth has the user and the password instead.
 	subscriptionSealedAuth = "SealedLogin"
 	subscriptionBasicAuth  = "Login"
 )
@@ -359,9 +358,7 @@ var feedGiven = []string{
 
 // feedAttributes returns attributes by which the queue of a subscription gives its messages to an endpoint.
 func (s *Service) feedAttributes(endpoint string) catalog.Attributes {
-	if s.records.Level() >= feature.SubscriberKeys { // the catalog lets a topic have each PushUrl only once
-		endpoint = subscriberKey(endpoint)
-	}
+	endpoint = subscriberKey(endpoint) // the catalog lets a topic have each PushUrl only once
 	return catalog.Attributes{
 		PushUrl: endpoint, PushFormat: catalog.PushTopic, PushTimeout: postSeconds, PushConcurrency: feedConcurrency,
 		VisibilityTimeout: feedVisibility, MessageRetentionPeriod: retentionSeconds, MaximumMessageSize: queueBytesMax,

@@ -36,9 +36,9 @@ type Subscriptions interface {
 	Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error)
 	// SubscriptionsTo leaves out the subscriptions that deliver to other endpoints.
 	SubscriptionsTo(ctx context.Context, account, topic, endpoint string) ([]*catalog.Queue, error)
-	// DeletedQueue returns the last record of a deleted queue that can be restored. It needs feature.DeliveryToDeleted.
+	// DeletedQueue returns the last record of a deleted queue that can be restored.
 	DeletedQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
-	// PresentQueues returns those of the queues that exist or can be restored. It needs feature.PresentQueues.
+	// PresentQueues returns those of the queues that exist or can be restored.
 	PresentQueues(ctx context.Context, keys []metadata.QueueKey) ([]metadata.QueueKey, error)
 }
 
@@ -265,7 +265,7 @@ func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint stri
 	if err != nil {
 		return nil, err
 	}
-	// A subscription from before feature.SubscriberKeys is filed under the ARN that its request had. Usually that is this
+	// A subscription from before level 13 is filed under the ARN that its request had. Usually that is this
 	// one, or the queue's own.
 	keys := []string{endpoint, subscriberKey(endpoint), inRegion(endpoint, s.ARN(record).Region)}
 	var subscriptions []*catalog.Queue

@@ -270,7 +270,7 @@ func (e *AdminTask) keyring() {
 	const file = "/data/" + cluster.KeyringName
 	hasBackups := e.Scenario.BackupEvery > 0 || e.Scenario.BackupSchedule != nil
 	e.copyKeyring()
-	if e.Cluster.Versions.Release.Level == 0 { // the last release has no passphrases
+	if !e.Cluster.Versions.OpensRelease() { // older releases have no passphrases
 		e.try("keyring", "set-passphrase", file, "--passphrase=/data/"+passphraseFile, e.control())
 	}
 	if e.try("keyring", "add", file) && e.handOutKeyring() &&

@@ -183,7 +183,7 @@ func refused(err error) bool {
 	if errors.As(err, &answer) && answer.HTTPStatusCode() != 0 {
 		status := answer.HTTPStatusCode()
 		if status == http.StatusServiceUnavailable {
-			return protocol.OutcomeOf(answer.Response.Header, err.Error()) == protocol.OutcomeNotCarriedOut
+			return protocol.OutcomeOf(answer.Response.Header) == protocol.OutcomeNotCarriedOut
 		}
 		return status >= http.StatusMultipleChoices && status < http.StatusInternalServerError
 	}
@@ -242,7 +242,7 @@ func BatchError(done string, entries []types.BatchResultErrorEntry, result middl
 		header = response.Header
 	}
 	for _, entry := range entries {
-		outcome := protocol.EntryOutcomeOf(header, aws.ToString(entry.Id), aws.ToString(entry.Message))
+		outcome := protocol.EntryOutcomeOf(header, aws.ToString(entry.Id))
 		if !entry.SenderFault && outcome != protocol.OutcomeNotCarriedOut {
 			return cli.Unknown("%s may or may not have been %s", failed, reason)
 		}

@@ -148,7 +148,7 @@ func inspect[Q, A any](ctx context.Context, in *Inspector, action string, method
 	case isDecided(operatorErr):
 		in.connection = nil
 		err = operatorErr
-	case !errors.Is(operatorErr, ErrNoFrontend) && !errors.Is(err, errOldFrontend):
+	case !errors.Is(operatorErr, ErrNoFrontend):
 		err = fmt.Errorf("%w; as an operator: %v", err, operatorErr)
 	}
 	return response, lost || lostAgain, err
@@ -159,10 +159,6 @@ func isDecided(err error) bool {
 	return err == nil || errors.As(err, new(peek.Refusal)) || errors.Is(err, ErrOtherService) ||
 		cli.ExitCode(err, 0) == cli.ExitNotFound
 }
-
-// errOldFrontend means that a frontend of chasqui has neither scans nor takes.
-var errOldFrontend = errors.New("the frontend is older than this command: complete the upgrade, " +
-	"or use the chasqui command of the frontend's release")
 
 // frontends returns the RPC addresses of the frontends to call.
 func (in *Inspector) frontends(ctx context.Context) []string {
@@ -197,9 +193,6 @@ func callAsOperator[Q, A any](ctx context.Context, in *Inspector, method peek.Op
 			return response, lost, err
 		case errors.Is(err, peek.ErrNoQueue):
 			return nil, lost, cli.NotFound("account %s has no queue %s", in.account, in.name)
-		case responded && (remote.Code == rpc.CodeUnknownMethod || remote.Code == rpc.CodeForbidden):
-			// A host that checks permissions forbids the methods that it does not know.
-			err = fmt.Errorf("%w: the frontend may need an upgrade", err)
 		case responded:
 			lost = lost || remote.Code == rpc.CodeUnknownOutcome
 		default:

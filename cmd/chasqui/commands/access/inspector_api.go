@@ -54,8 +54,6 @@ func (in *Inspector) explain(ctx context.Context, err error) error {
 	switch {
 	case !responded || response.HTTPStatusCode() == 0 || cli.ExitCode(explained, 0) == cli.ExitNotFound:
 		return explained
-	case HasCode(err, "InvalidAction", "UnknownOperationException"):
-		explained = cli.Unavailable("%s: %w", in.connection.endpoint, errOldFrontend)
 	case HasCode(err, "InvalidParameterValue"):
 		explained = peek.Refusal(rejectionIn(err).Message)
 	}
@@ -75,8 +73,6 @@ func (in *Inspector) unlessOtherService(ctx context.Context, failure error) erro
 		in.isChasqui = true
 	case err == nil, HasCode(err, "InvalidAttributeName", "InvalidParameterValue"):
 		return fmt.Errorf("%s is another service: %w", in.connection.endpoint, ErrOtherService)
-	case errors.Is(failure, errOldFrontend): // or another service
-		return errors.Join(err, failure)
 	}
 	return failure
 }

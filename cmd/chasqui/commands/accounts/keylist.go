@@ -10,9 +10,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node/level/feature"
 )
 
 type keyListCommand struct {
@@ -33,7 +31,7 @@ These entries replace an action:
 
 A new use appears within 10 seconds. While a use continues, its time can be up to five minutes old, until the key is
 disabled. A frontend that crashes loses what it has not reported. Only requests with a valid signature of an enabled key
-count, so nothing is recorded with --auth off, or before the cluster has reached level 13.
+count, so nothing is recorded with --auth off.
 
 The cluster keeps 100,000 rows, and 25,000 for one key. The command warns if older rows were forgotten. Backups do not
 contain them.
@@ -53,18 +51,8 @@ func (c *keyListCommand) Run(g *cli.Global) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 		defer cancel()
-		topology, err := admin.Client.CurrentTopology(ctx)
-		if err != nil {
-			return err
-		}
-		recordsUses := topology.Level >= feature.KeyUses
-		switch {
-		case c.Key != "" && !recordsUses:
-			return &metadata.LevelError{Level: feature.KeyUses}
-		case c.Key != "":
+		if c.Key != "" {
 			return c.showUses(ctx, g, admin, all)
-		case !recordsUses:
-			return c.showKeys(g, all, nil)
 		}
 		lastUses, err := admin.Client.LastUses(ctx)
 		if err != nil {

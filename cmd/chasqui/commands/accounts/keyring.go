@@ -242,8 +242,7 @@ the complete procedure. A retired key stays in the file, but frontends accept no
 "chasqui restore" and "chasqui export" use it, for earlier backups and old disks. To destroy it, delete its line.
 
 This also ends the role sessions that started before the rotation, so wait 12 hours after the rotation: no session
-lasts longer. Web console links from before the rotation stop working too. The cluster must have level 13, because
-earlier versions cannot read a keyring with retired keys.
+lasts longer. Web console links from before the rotation stop working too.
 
 Example:
 
@@ -254,9 +253,6 @@ Example:
 func (c *keyringForgetCommand) Run(g *cli.Global) error {
 	err := c.rewrap(g, encryption.Seals, (*encryption.Keyring).FirstOnly, func(ctx context.Context, admin *access.Admin,
 		random node.Random, known, _ *encryption.Keyring) error {
-		if err := requirePassphraseLevel(ctx, admin); err != nil {
-			return fmt.Errorf("no key was retired: %w", err)
-		}
 		return rewrapAll(ctx, admin, random, known) // the keys that are about to be forgotten still open
 	})
 	if err != nil {

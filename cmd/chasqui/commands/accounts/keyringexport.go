@@ -163,11 +163,6 @@ func (c *keyringExportCommand) record(g *cli.Global, keyring *encryption.Keyring
 	defer admin.Close()
 	ctx, cancel := context.WithTimeout(admin.Host.Tasks.Context(), recordTimeout)
 	defer cancel()
-	if err := requirePassphraseLevel(ctx, admin); isBelowPassphraseLevel(err) {
-		return nil // such a cluster does not ask for an export
-	} else if err != nil {
-		return err
-	}
 	return admin.Client.NoteBackup(ctx,
 		catalog.BackupNote{Step: catalog.KeyringExported, Fingerprints: keyring.Fingerprints()})
 }

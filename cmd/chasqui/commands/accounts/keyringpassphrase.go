@@ -12,10 +12,8 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/encryption"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 )
 
@@ -57,9 +55,6 @@ func (c *keyringPassphraseCommand) Run(g *cli.Global, selected *kong.Context) er
 	}
 	preferClusterOfKeyring(g, selected, &c.ClusterFlags, c.File)
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		if err := requirePassphraseLevel(ctx, admin); err != nil {
-			return err
-		}
 		if err := CheckKeyringOfCluster(ctx, admin, c.Control, keyring); err != nil {
 			return fmt.Errorf("%s: %w", c.File, err)
 		}
@@ -108,31 +103,12 @@ func storePassphrase(ctx context.Context, admin *access.Admin, keyring *encrypti
 // SetFirstPassphrase sets the passphrase of the cluster's backups, unless they have one.
 func SetFirstPassphrase(ctx context.Context, admin *access.Admin, keyring *encryption.Keyring,
 	passphrase string) (isNew bool, err error) {
-	if err := requirePassphraseLevel(ctx, admin); err != nil {
-		return false, err
-	}
 	known, err := admin.Client.Backups(ctx)
 	if err != nil || known.Keyring.Passphrase.IsSet() {
 		return false, err
 	}
 	err = storePassphrase(ctx, admin, keyring, catalog.BackupPassphrase{}, passphrase)
 	return err == nil, err
-}
-
-// requirePassphraseLevel returns a *metadata.LevelError if the cluster may still run or return to a release that knows
-// neither passphrases nor retired keys.
-func requirePassphraseLevel(ctx context.Context, admin *access.Admin) error {
-	topology, err := admin.Client.CurrentTopology(ctx)
-	if err == nil && topology.Level < feature.BackupPassphrases {
-		return &metadata.LevelError{Level: feature.BackupPassphrases}
-	}
-	return err
-}
-
-// isBelowPassphraseLevel reports whether err is the refusal of requirePassphraseLevel.
-func isBelowPassphraseLevel(err error) bool {
-	_, ok := errors.AsType[*metadata.LevelError](err)
-	return ok
 }
 
 // preferClusterOfKeyring points flags at the data directory that has a keyring file, unless the command line names a
@@ -181,11 +157,6 @@ func CheckKeyringOfCluster(ctx context.Context, admin *access.Admin, given []cli
 // catalog that this key is the active one. It removes a record that is lost with an earlier keyring, so that
 // "chasqui status" asks for a new passphrase.
 func rewrapPassphrase(ctx context.Context, admin *access.Admin, random node.Random, keyring *encryption.Keyring) error {
-	if err := requirePassphraseLevel(ctx, admin); isBelowPassphraseLevel(err) {
-		return nil
-	} else if err != nil {
-		return err
-	}
 	known, err := admin.Client.Backups(ctx)
 	if err != nil {
 		return err

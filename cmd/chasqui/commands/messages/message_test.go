@@ -347,7 +347,6 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 	}
 	refused, lost := unavailable("Try again."), reply{}
 	refused.outcome = "not-carried-out"
-	ofLevel12 := unavailable("The request was not carried out. Try again.")
 	quoting := unavailable("It is unknown whether it was not carried out.")
 	quoting.outcome = "unknown"
 	for _, c := range []struct {
@@ -360,7 +359,6 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 			"Odd. (InvalidMessageContents)"},
 		{"not SQS", []reply{{status: 404}}, cli.ExitUnavailable, "is not an SQS service"},
 		{"certainly refused", []reply{refused, refused, refused}, cli.ExitUnavailable, "Try again."},
-		{"refused by level 12", []reply{ofLevel12}, cli.ExitUnavailable, "Try again."},
 		{"the header wins", []reply{quoting}, cli.ExitUnknown, "It is unknown"},
 		{"lost and then refused", []reply{lost, refused, refused}, cli.ExitUnknown, "Try again."},
 		{"lost", []reply{lost, lost, lost}, cli.ExitUnknown, "no answer"},

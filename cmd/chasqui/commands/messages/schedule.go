@@ -175,7 +175,6 @@ func forbidLongDelays(ctx context.Context, c *access.Connection, url *string, pe
 type scheduleFlags struct {
 	Queue            string `help:"Name or URL of the queue." required:"" complete:"queue" placeholder:"QUEUE"`
 	cli.ClusterFlags `embed:""`
-	Control          []cli.Address `group:"connection" help:"Has no effect." hidden:""` // scripts may pass it
 }
 
 // find returns the schedules of a queue.

@@ -211,7 +211,7 @@ func TestAMessageThatIsGoneAfterALostResponseMayHaveBeenTaken(t *testing.T) {
 }
 
 // A receive in the place of a scan would change the queue, so chasqui must never be taken for another service.
-func TestOtherServicesAreToldFromOldAndFailingFrontends(t *testing.T) {
+func TestOtherServicesAreToldFromFailingFrontends(t *testing.T) {
 	unknownAction := reply{status: http.StatusBadRequest, Type: "InvalidAction"}
 	failure := reply{status: http.StatusInternalServerError, Type: "InternalError"}
 	chasqui := reply{status: http.StatusOK, Attributes: map[string]string{deliveryAttribute: "atLeastOnce"}}
@@ -221,7 +221,7 @@ func TestOtherServicesAreToldFromOldAndFailingFrontends(t *testing.T) {
 	}{
 		{unknownAction, reply{status: http.StatusBadRequest, Type: "InvalidAttributeName"}, access.ErrOtherService.Error()},
 		{failure, reply{status: http.StatusOK}, access.ErrOtherService.Error()},
-		{unknownAction, chasqui, "complete the upgrade"},
+		{unknownAction, chasqui, "InvalidAction"},
 		{failure, chasqui, "InternalError"},
 		{failure, failure, "InternalError"},
 	} {

@@ -98,7 +98,7 @@ func (l *lostLine) add(other *lostLine) {
 // lostReport is the output of the command.
 type lostReport struct {
 	Queue string `json:"queue"`
-	// Messages is the sum over Lost. Complete is false if a host of an earlier release has listed only the first parts.
+	// Messages is the sum over Lost. Complete is always true, and scripts may read it.
 	Messages int        `json:"messages"`
 	Complete bool       `json:"complete"`
 	Lost     []lostLine `json:"lost"`
@@ -120,17 +120,8 @@ func findLost(ctx context.Context, client *partitions.Client, record *catalog.Qu
 			PossibleHolders: append([]string{}, l.PossibleHolders...),
 		}
 		report.Messages += l.Messages
-		report.Complete = report.Complete && !l.Unpaged
 	}
 	return report, nil
-}
-
-// count returns the number of lost messages in words.
-func (r *lostReport) count() string {
-	if !r.Complete {
-		return "at least " + cli.Count(r.Messages, "message")
-	}
-	return cli.Count(r.Messages, "message")
 }
 
 // show prints the report. The table has one row for each partition.
@@ -211,7 +202,7 @@ func (c *giveUpCommand) saveAndGiveUp(ctx context.Context, g *cli.Global, admin 
 	}
 	if len(total.PossibleHolders) > 0 {
 		return cli.Unavailable("nothing has changed. %s of %s cannot be read, but hosts may still have the messages: %s",
-			report.count(), c.Name, strings.Join(total.PossibleHolders, "; "))
+			cli.Count(report.Messages, "message"), c.Name, strings.Join(total.PossibleHolders, "; "))
 	}
 	if c.Save != "" && total.Readable > 0 {
 		if err := c.save(ctx, g, admin, report.Lost); err != nil {
@@ -221,10 +212,10 @@ func (c *giveUpCommand) saveAndGiveUp(ctx context.Context, g *cli.Global, admin 
 	switch {
 	case !c.Yes && total.Readable == 0:
 		return cli.Misused("nothing has changed. %s of %s would be lost, and none can still be read; add --yes to proceed",
-			report.count(), c.Name)
+			cli.Count(report.Messages, "message"), c.Name)
 	case !c.Yes:
 		return cli.Misused("nothing has changed. %s of %s would be lost, except for up to %d that can still be read; "+
-			"add --save FILE --yes to proceed", report.count(), c.Name, total.Readable)
+			"add --save FILE --yes to proceed", cli.Count(report.Messages, "message"), c.Name, total.Readable)
 	case total.Readable > 0 && c.Save == "":
 		return cli.Misused("nothing has changed. %s can still be read: specify a new file with --save",
 			cli.Count(total.Readable, "message"))
@@ -252,7 +243,8 @@ func (c *giveUpCommand) checkNoneLeft(ctx context.Context, client *partitions.Cl
 		return fmt.Errorf("the messages were given up, but it is unknown whether %s has lost others: %w", c.Name, err)
 	}
 	if len(left.Lost) > 0 {
-		return cli.Unavailable("%s of %s still cannot be read: run the command again", left.count(), c.Name)
+		return cli.Unavailable("%s of %s still cannot be read: run the command again",
+			cli.Count(left.Messages, "message"), c.Name)
 	}
 	return nil
 }
@@ -271,7 +263,7 @@ func (c *giveUpCommand) checkLog(ctx context.Context, admin *access.Admin, clien
 		return err
 	}
 	return cli.Misused("%s is a consumer group of the log %s, of which %s cannot be read: run chasqui queue give-up %[2]s",
-		c.Name, name, lost.count())
+		c.Name, name, cli.Count(lost.Messages, "message"))
 }
 
 // save writes the messages that can still be read to a new file, and notes how many these are.

@@ -249,7 +249,7 @@ func (w *wayBack) check(ctx context.Context, q *returningQueue) error {
 // stopFetch lets the queue fetch no more messages. A FIFO move that may end does so, and takes its markers along.
 func (w *wayBack) stopFetch(ctx context.Context, q *returningQueue) error {
 	move, err := lookAtMove(ctx, w.here, q.url)
-	if err != nil || move.Source.URL == "" || move.Source.NoKey || move.Source.Trouble == level12NoKey {
+	if err != nil || move.Source.URL == "" || move.Source.NoKey {
 		return err
 	}
 	if q.unused = strings.HasSuffix(q.Name, fifoEnd) && endMove(ctx, w.clock, w.here, q.url, false).Ended; q.unused {

@@ -103,7 +103,7 @@ func (s *Sleeps) sleepAll() error {
 	options.Leaderless = s.Scenario.KeepsLeaderless("")
 	options.Resident = s.Scenario.Topology.OpenMessages
 	options.SpillsBySize = s.Scenario.Topology.SpillDivisor > 0
-	options.FeedsDeleted = s.Scenario.Topology.MaxMemory == 0 && s.Cluster.Versions.Release.Level == 0
+	options.FeedsDeleted = s.Scenario.Topology.MaxMemory == 0 && !s.Cluster.Versions.OpensRelease()
 	options.KeyService = s.Scenario.Workload.Network.NeedsKey()
 	if len(s.Cluster.Consoles) > 0 {
 		options.Restore = func(queue string) workload.Ending {

@@ -6,9 +6,9 @@ import (
 	"chasqui/backend/history"
 )
 
-// level12Kind returns the kind of an event in a trace of level 12, which has only texts. Delete this file when level 12
-// is no longer supported.
-func level12Kind(text string) history.Name {
+// kindOfText returns the kind of an event that has only a text. Releases up to level 12 printed such traces, and users
+// keep them with their tests.
+func kindOfText(text string) history.Name {
 	for _, known := range []struct {
 		prefix string
 		kind   history.Name
