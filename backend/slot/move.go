@@ -277,7 +277,7 @@ func (m *mover) reportWaiting(reason string) {
 func (m *mover) reportMissingTarget(move *queue.PendingMove) {
 	source, hasSource := queue.ParseARN(move.Moved.SourceARN) // the moves of a task have no source ARN
 	if !hasSource {
-		m.warnOperators(failedTaskKeep, failedTaskSubject,
+		m.slot.host.Problems.NoteFor(failedTaskKeep, health.MoveTaskFailed, failedTaskSubject,
 			fmt.Sprintf("a move task has failed, because its destination %s/%s does not exist: start the task again with "+
 				"another destination (chasqui dlq redrive --to)", move.Target.Account,
 				move.Target.Name))

@@ -42,7 +42,7 @@ func (m *mover) dueTasks(tasks []queue.PartitionID) (due []queue.PartitionID) {
 	for _, id := range tasks {
 		last, known := m.lastSteps[id]
 		if !known { // a new task, so the warning about an earlier failed one ends
-			m.slot.host.Problems.Clear(health.DeliveryWaits, failedTaskSubject)
+			m.slot.host.Problems.Clear(health.MoveTaskFailed, failedTaskSubject)
 		}
 		if !known || now.Sub(last.at) >= last.pause {
 			due = append(due, id)

@@ -74,7 +74,7 @@ const (
 	SourceFails Code = "source-fails"
 	// TopicRefused: messages of a topic went to a dead-letter queue, because the subscriber did not accept them.
 	TopicRefused Code = "topic-refused"
-	// TopicLost: messages of a topic are lost, because the subscriber did not accept them.
+	// TopicLost: messages of a topic are lost, because the subscriber's queue no longer exists, or they have expired.
 	TopicLost Code = "topic-lost"
 	// SecretLost: a secret of a queue or a topic was encrypted with a keyring that is lost. The subject is the queue.
 	SecretLost Code = "secret-lost"
@@ -141,12 +141,21 @@ const (
 	PolicyOutdated Code = "policy-outdated"
 	// DeliveryWaits: messages of a topic, a push or a move are stalled, and the receiving application is not the cause.
 	// The subject is a subscription, a queue or a slot. The messages wait for chasqui, a KMS, a remote queue or a deleted
-	// dead-letter queue. The notice appears and ends like delivery-fails. A failed move task is shown for an hour, or
-	// until the next one begins.
+	// dead-letter queue. The notice appears and ends like delivery-fails.
 	DeliveryWaits Code = "delivery-waits"
+	// MoveTaskFailed: a redrive has failed, because its destination does not exist. Its messages stay in the dead-letter
+	// queue. The notice ends after an hour, or when the next move task begins.
+	MoveTaskFailed Code = "move-task-failed"
 	// KeptErased: deleted messages that queues keep (ChasquiKeepDeleted) were erased before their time, the oldest first,
 	// because a host is short of disk space or memory. The notice ends an hour after the last such erasure.
 	KeptErased Code = "kept-erased"
+	// TopicKept: a subscription keeps messages that its subscriber did not accept, and that no dead-letter queue has
+	// taken. The subject is the subscription. The notice ends when they have been replayed, or after 14 days.
+	TopicKept Code = "topic-kept"
+	// DeadLetterQueueMissing: the RedrivePolicy of a queue names a queue that has been deleted, so failing messages are
+	// delivered again and again. The subject is the queue. The notice appears at the next receive, and ends a few seconds
+	// after the repair.
+	DeadLetterQueueMissing Code = "dead-letter-queue-missing"
 	// SubscriberDeleted: a topic delivers to a deleted queue that can still be restored. The subject is the subscription.
 	// The notice ends a minute after the last such message.
 	SubscriberDeleted Code = "subscriber-deleted"
@@ -295,6 +304,10 @@ const (
 	CategoryFrontend                 // other frontends do the background work of a frontend
 	CategoryLayout                   // copies are too few, or too many are in one data center
 	CategorySetting                  // a setting of a host no longer fits the cluster
+	CategoryErased                   // messages that were deleted before are no longer kept
+	CategoryKept                     // failed deliveries wait for an operator
+	CategoryMoveTask                 // dead letters have not moved
+	CategoryRedrive                  // failing messages cannot move to a dead-letter queue
 )
 
 // kind has the properties that all problems with one code share.
@@ -426,9 +439,17 @@ var kinds = map[Code]kind{
 	// An election ends sooner.
 	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Fix the cause named above. The messages are then delivered, unless they have expired."},
-	KeptErased: {severity: Notice, category: CategoryDelivery,
+	MoveTaskFailed: {severity: Notice, category: CategoryMoveTask,
+		remedy: "Start the redrive again, with a destination that exists."},
+	KeptErased: {severity: Notice, category: CategoryErased,
 		remedy: "Give the host more disk space or memory, drain large backlogs, " +
 			"or let busy queues keep deleted messages for a shorter time."},
+	TopicKept: {severity: Notice, category: CategoryKept, ofSubject: true,
+		remedy: "Fix the cause named above, and then replay the messages. " +
+			"\"chasqui msg trace TOPIC TEXT\" finds single ones."},
+	DeadLetterQueueMissing: {severity: Notice, category: CategoryRedrive, ofSubject: true,
+		remedy: "Restore the dead-letter queue with its messages (chasqui queue restore QUEUE), create it again, " +
+			"or change the RedrivePolicy."},
 	SubscriberDeleted: {severity: Notice, category: CategoryDelivery,
 		remedy: "If the queue is no longer needed, end its subscription with chasqui topic unsubscribe."},
 	SubscriptionFull: {severity: Notice, category: CategoryDelivery,
@@ -436,7 +457,7 @@ var kinds = map[Code]kind{
 			"delete its subscription, which discards its pending messages."},
 	DeliveryFails: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Read the application's log. Deliveries are retried until the attempts are used up or the messages expire. " +
-			"After that, only a dead-letter queue keeps them."},
+			"They then go to the dead-letter queue. A subscription without one keeps them for 14 days."},
 	DeliveryMoved: {severity: Notice, category: CategoryFrontend,
 		remedy: "Fix the cause named above: check the frontend's routes, firewalls, MTU and DNS. " +
 			"The frontend resumes its work within a minute of the repair."},

@@ -137,11 +137,11 @@ func TestEveryKindIsComplete(t *testing.T) {
 func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
 	l, at := newTestList(), level.Supported().Oldest
 	l.FollowLevel(func() int { return at })
-	l.Set(SubscriberDeleted, "", "a \x1b[2Jqueue")
+	l.Set(TopicKept, "", "a \x1b[2Jqueue")
 	l.Set(DiskLow, "", "")
 	require.Len(t, l.Problems(), 1)
 	at++
-	require.Equal(t, []Problem{{Code: DiskLow}, {Code: SubscriberDeleted, Text: "a  [2Jqueue"}}, l.Problems())
+	require.Equal(t, []Problem{{Code: DiskLow}, {Code: TopicKept, Text: "a  [2Jqueue"}}, l.Problems())
 }
 
 func TestUnreleasedCodesAreThoseThatTheLastReleaseLacks(t *testing.T) {

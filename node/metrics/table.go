@@ -85,7 +85,7 @@ var Table = []Metric{
 		"Bytes in the bodies of requests (in) and responses (out)"},
 	{"chasqui_topic_undelivered_total", Counter, Frontends, []string{"outcome"},
 		"Topic messages that could not be delivered to a subscriber; " +
-			"outcome is dead_letter if they went to a dead-letter queue, or lost"},
+			"outcome is dead_letter if they went to a dead-letter queue, kept if the subscription keeps them, or lost"},
 	{"chasqui_pushes_total", Counter, Frontends, []string{"outcome"},
 		"Requests that push messages to applications; outcome is served, failed, " +
 			"or crowded if the application is overloaded"},

@@ -113,7 +113,7 @@ var withoutCommand = []health.Code{
 	health.LayoutUnsafe, health.BackupLost, health.BackupSameDisk, health.FilesLost,
 	health.DeliveryMoved, health.HostRestarts, health.LogStalled, health.NameUnresolved, health.ReadsFail,
 	health.TimeAhead, health.ExpiryPostponed,
-	health.DataVolatile, health.MachineShared, health.KeptErased,
+	health.DataVolatile, health.MachineShared, health.KeptErased, health.MoveTaskFailed,
 }
 
 func TestEveryFindingWithACommandHasADrill(t *testing.T) {

@@ -173,14 +173,15 @@ const (
 	harmFailures = iota // clients get errors
 	harmLoss            // messages are lost
 	harmOther
-	harmNone // no client and no message is affected yet
+	harmNone // clients and deliveries are not affected at present
 )
 
 func harmOf(category health.Category) int {
 	switch category {
 	case health.CategoryDropped:
 		return harmLoss
-	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting:
+	case health.CategoryPolicy, health.CategoryCap, health.CategoryLayout, health.CategorySetting,
+		health.CategoryErased, health.CategoryKept, health.CategoryMoveTask, health.CategoryRedrive:
 		return harmNone
 	}
 	return harmOther

@@ -45,6 +45,10 @@ var noticeHeadlines = map[health.Category]string{
 	health.CategorySetting:  "A setting is out of date",
 	health.CategoryIssuer:   "An issuer's tokens cannot be verified",
 	health.CategoryPolicy:   "Some policy rules have no effect",
+	health.CategoryErased:   "Deleted messages were erased early",
+	health.CategoryKept:     "Failed deliveries can be replayed",
+	health.CategoryMoveTask: "A redrive has failed",
+	health.CategoryRedrive:  "A dead-letter queue is missing",
 }
 
 // Text returns the verdict in a few words, without its start time.

@@ -94,8 +94,7 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 		return Verdict{Kind: HostProblems, Severity: problems.severity, Since: problems.since, count: 1}
 	case problems.count > 1:
 		return Verdict{Kind: HostProblems, Severity: problems.severity, count: problems.count}
-	case (category == health.CategoryLayout || category == health.CategorySetting) && losses.count == 0 &&
-		len(concerns) > 0: // these notices may stay for years
+	case staysLong(category) && losses.count == 0 && len(concerns) > 0:
 		return Verdict{Kind: QueuesNeedAttention, Severity: health.Warning, count: len(concerns)}
 	case notices.count > 0 && (losses.count == 0 || harmOf(category) < harmNone):
 		return Verdict{Kind: Notices, Severity: notices.severity, Since: notices.since, category: category}
@@ -108,6 +107,15 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 	default:
 		return Verdict{Kind: AllWell}
 	}
+}
+
+// staysLong reports whether notices of a category may stay for days, so that they must not hide the concerns of queues.
+func staysLong(category health.Category) bool {
+	switch category {
+	case health.CategoryLayout, health.CategorySetting, health.CategoryErased, health.CategoryKept:
+		return true
+	}
+	return false
 }
 
 // lastLeaderLoss returns the latest time at which a raft group lost its leader, or nil if no such time is known.
