@@ -242,6 +242,10 @@ const (
 	MachineShared Code = "machine-shared"
 	// AloneOutdated: the first machine of a cluster that has grown still starts with --alone.
 	AloneOutdated Code = "alone-outdated"
+	// DeclarationSkipped: a server has left out a change of its file of queues at its start, because the change could
+	// lose messages or restore revoked access. The subject is the queue or the topic. The notice ends soon after they
+	// agree with the file, or when the server starts with a corrected file.
+	DeclarationSkipped Code = "declaration-skipped"
 	// CellForgotten: the managers of a cell have lost their state.
 	CellForgotten Code = "cell-forgotten"
 )
@@ -382,6 +386,8 @@ var kinds = map[Code]kind{
 	AloneOutdated: {severity: Notice, category: CategorySetting, ofSubject: true,
 		remedy: "In the settings of this machine, replace --alone with the same --hosts as on the other two. " +
 			"Then restart it."},
+	DeclarationSkipped: {severity: Notice, category: CategorySetting, ofSubject: true,
+		remedy: "If the file is current, apply it with chasqui queue apply. Otherwise correct the file on this machine."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second,
 		remedy: "Keep all old data directories of these hosts, even damaged ones: " +

@@ -7,7 +7,7 @@ import (
 )
 
 // unreleasedCodes has the codes that the last release does not know. Each release empties it.
-var unreleasedCodes = []Code{DeadLetterQueueMissing, MoveTaskFailed, TopicKept}
+var unreleasedCodes = []Code{DeadLetterQueueMissing, DeclarationSkipped, MoveTaskFailed, TopicKept}
 
 // Level returns the lowest level of a binary that knows the code, or 0 if all supported binaries know it.
 func (c Code) Level() int {

@@ -15,8 +15,6 @@ const (
 	ErasedBytes = 14
 	// KeptFailures lets a subscription keep the messages that it could not deliver.
 	KeptFailures = 14
-	// ProtectedMessages makes deletion protection reject every change that erases messages.
-	ProtectedMessages = 14
 	// RemovedSubscriptions lets a topic remember the endpoints that were unsubscribed.
 	RemovedSubscriptions = 14
 	// ScopeChanges makes a change of DeduplicationScope take effect.
