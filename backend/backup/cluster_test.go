@@ -61,6 +61,8 @@ type cluster struct {
 	kms             fakeKMS
 	// beforeSend, if set, is called before the frontend sends to a queue. The send fails with its error.
 	beforeSend atomic.Pointer[func(ctx context.Context, queue uint64) error]
+	// transfersFail keeps the messages in transit that backend hosts move.
+	transfersFail atomic.Bool
 	// level is the level that the cluster holds, and memoryBytes limits the messages of a host. 0 is the default.
 	level       int
 	memoryBytes int64
@@ -252,7 +254,7 @@ func (c *cluster) startBackend(address string) {
 	service := backendserver.New(host, server, groups, config)
 	c.atStop(service.Close)
 	records, cache, slots := c.reach(host, client, client)
-	mover := partitions.NewClient(host, cache, slots)
+	mover := partitions.NewClient(host, cache, hinderedSlots{slots, c})
 	c.atStop(mover.Close)
 	service.SetMovers(mover, &partitions.Migrator{Catalog: records, Backend: slots})
 	boot := c.boots
@@ -308,7 +310,7 @@ func (c *cluster) startFrontend() {
 	c.api = api
 }
 
-// hinderedSlots calls cluster.beforeSend.
+// hinderedSlots follows cluster.beforeSend and cluster.transfersFail.
 type hinderedSlots struct {
 	*backend.Client
 	cluster *cluster
@@ -317,6 +319,9 @@ type hinderedSlots struct {
 // Do executes a command.
 func (s hinderedSlots) Do(ctx context.Context, call backend.Call, slot uint16,
 	c *queue.Command) (*queue.Result, error) {
+	if c.Kind == queue.KindTransfer && s.cluster.transfersFail.Load() {
+		return nil, backend.ErrUnavailable
+	}
 	if before := s.cluster.beforeSend.Load(); before != nil && c.Kind == queue.KindSend {
 		if err := (*before)(ctx, c.Partition.Queue); err != nil {
 			return nil, err

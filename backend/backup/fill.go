@@ -63,7 +63,9 @@ func (r *restoring) fill(ctx context.Context, queues []*catalog.Queue) ([]unit, 
 			delete(r.faults, q.ID)
 		}
 	}
-	for _, step := range []func(context.Context) error{r.restoreLogs, r.restoreSlots, r.restoreFetched, r.noteFilled} {
+	for _, step := range []func(context.Context) error{
+		r.restoreLogs, r.restoreSlots, r.restoreInTransit, r.restoreFetched, r.noteFilled,
+	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

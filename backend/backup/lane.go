@@ -10,21 +10,49 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// restoreSlots moves the messages of all files into their queues.
+// restoreSlots moves the messages of all files into their queues, except those that restoreInTransit moves.
 func (r *restoring) restoreSlots(ctx context.Context) error {
-	files, leaderless := r.backup.Slots, r.leaderlessOrigin()
-	return r.some(ctx, "restore a slot", len(files), func(ctx context.Context, i int) error {
-		if r.backup.damaged[files[i].Name] != nil {
-			return nil
+	leaderless := r.leaderlessOrigin()
+	return r.some(ctx, "restore a slot", len(r.backup.Slots), func(ctx context.Context, i int) error {
+		l := r.newLane(i)
+		l.leaderless = queue.BackupOrigin(leaderless, uint16(i))
+		return l.restoreFile(ctx, &r.backup.Slots[i])
+	})
+}
+
+// secondPassNumbers is above the position of any message in a file. The second pass adds it to its move numbers,
+// because a partition ignores numbers below those of the first pass.
+const secondPassNumbers = 1 << 48
+
+// restoreInTransit is the second pass (transit.go). It reads one file after the other, as an export does.
+func (r *restoring) restoreInTransit(ctx context.Context) error {
+	if !slices.ContainsFunc(r.backup.queues, r.backup.needsSecondPass) {
+		return nil
+	}
+	for i := range r.backup.Slots {
+		file := &r.backup.Slots[i]
+		if !r.backup.withTransit[file.Name] {
+			continue
 		}
-		l := &lane{restoring: r, origin: queue.BackupOrigin(r.backup.ID, uint16(i)), inSlot: map[uint16]uint64{},
-			leaderless: queue.BackupOrigin(leaderless, uint16(i)), undelivered: queue.BackupOrigin(r.backup.ID^1, uint16(i)),
-			kept: queue.BackupOrigin(r.backup.ID^2, uint16(i))}
-		if err := files[i].each(ctx, r.backup.store, func(record []byte) error { return l.add(ctx, record) }); err != nil {
+		l := r.newLane(i)
+		l.isSecondPass = true
+		l.number = secondPassNumbers
+		if err := l.restoreFile(ctx, file); err != nil {
 			return err
 		}
-		return l.flush(ctx)
-	})
+	}
+	return nil
+}
+
+// newLane returns a lane for the file with an index in Manifest.Slots.
+func (r *restoring) newLane(file int) *lane {
+	return &lane{
+		restoring:   r,
+		origin:      queue.BackupOrigin(r.backup.ID, uint16(file)),
+		undelivered: queue.BackupOrigin(r.backup.ID^1, uint16(file)),
+		kept:        queue.BackupOrigin(r.backup.ID^2, uint16(file)),
+		inSlot:      map[uint16]uint64{},
+	}
 }
 
 // leaderlessOrigin returns the origin of messages for leaderless queues. Their numbers must be consecutive, so a pass
@@ -73,6 +101,8 @@ type lane struct {
 	// restored in different runs have different origins: undelivered is for those that an at-most-once queue always gets.
 	// kept is for deleted messages that a queue keeps.
 	origin, undelivered, leaderless, kept queue.PartitionID
+	// isSecondPass is true if the lane transfers only the messages in transit to FIFO queues.
+	isSecondPass bool
 
 	number  uint64              // of the latest message
 	inSlot  map[uint16]uint64   // how many messages have gone to queues without a leader, by the slots of these
@@ -83,6 +113,17 @@ type lane struct {
 	leaderlessFault error
 }
 
+// restoreFile transfers the messages of a slot's file, unless it is damaged.
+func (l *lane) restoreFile(ctx context.Context, file *File) error {
+	if l.backup.damaged[file.Name] != nil {
+		return nil
+	}
+	if err := file.each(ctx, l.backup.store, func(record []byte) error { return l.add(ctx, record) }); err != nil {
+		return err
+	}
+	return l.flush(ctx)
+}
+
 // add restores one record of a slot's file.
 func (l *lane) add(ctx context.Context, record []byte) error {
 	saved, err := l.next(record)
@@ -90,8 +131,13 @@ func (l *lane) add(ctx context.Context, record []byte) error {
 		return err
 	}
 	from := l.backup.byID[saved.Partition.Queue]
-	to := l.backup.destination(saved)
-	if l.fillable(to) == nil {
+	to, inTransit := l.backup.destination(saved)
+	present := l.fillable(to)
+	if present == nil {
+		return nil
+	}
+	waitsForSecondPass := inTransit && hasSecondPassMark(present, l.backup.ID)
+	if waitsForSecondPass != l.isSecondPass {
 		return nil
 	}
 	if saved.Moved.Trail.IsDeleted() {
@@ -144,7 +190,9 @@ func (l *lane) next(record []byte) (*queue.PendingMove, error) {
 		return nil, err
 	}
 	l.number++
-	l.Count("messages restored", l.passed.Add(1), l.backup.Messages+l.backup.Kept)
+	if !l.isSecondPass {
+		l.Count("messages restored", l.passed.Add(1), l.backup.Messages+l.backup.Kept)
+	}
 	if saved.Moved.Trail.IsDeleted() {
 		return saved, nil
 	}

@@ -62,7 +62,7 @@ func (b *Backup) Missing(selects Selection) (all []Failure) {
 // log had loaded from it.
 func (b *Backup) EachMessage(ctx context.Context, selects Selection, use func(*Message) error) error {
 	r := &reading{Backup: b, selects: selects, use: use, onlyLoaded: map[loadedMessage]bool{}}
-	for _, step := range []func(context.Context) error{r.findLoaded, r.readLogs, r.readSettled, r.readMoving} {
+	for _, step := range []func(context.Context) error{r.findLoaded, r.readLogs, r.readSettled, r.readInTransit} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (r *reading) groupsPast(file *Log, number uint64) (names []string) {
 	return names
 }
 
-// readSettled reads the messages that were not moving to another queue.
+// readSettled reads the messages that were not in transit.
 func (r *reading) readSettled(ctx context.Context) error {
 	return r.eachInSlots(ctx, r.selects, func(q *catalog.Queue, saved *queue.PendingMove) error {
 		if q.IsLog() && !r.onlyLoaded[loadedMessage{q.ID, saved.Moved.MessageID}] {
@@ -135,15 +135,15 @@ func (r *reading) readSettled(ctx context.Context) error {
 	})
 }
 
-// readMoving must come last, because a move appends its message to the target.
-func (r *reading) readMoving(ctx context.Context) error {
+// readInTransit must come last, because a move appends its message to the target.
+func (r *reading) readInTransit(ctx context.Context) error {
 	for i := range r.Slots {
-		if !r.withMoves[r.Slots[i].Name] {
+		if !r.withTransit[r.Slots[i].Name] {
 			continue
 		}
 		if err := r.eachIn(ctx, &r.Slots[i], func(saved *queue.PendingMove) error {
-			to := r.destination(saved)
-			if !isMoving(saved) || to == nil || !r.selects(to) {
+			to, inTransit := r.destination(saved)
+			if !inTransit || !r.selects(to) {
 				return nil
 			}
 			return r.use(r.describe(to, saved))
@@ -154,7 +154,7 @@ func (r *reading) readMoving(ctx context.Context) error {
 	return nil
 }
 
-// eachInSlots calls use with the messages of some queues that were neither moving nor deleted.
+// eachInSlots calls use with the messages of some queues that were neither in transit nor deleted.
 // It skips the files that have none.
 func (r *reading) eachInSlots(ctx context.Context, selects Selection,
 	use func(*catalog.Queue, *queue.PendingMove) error) error {
@@ -164,8 +164,8 @@ func (r *reading) eachInSlots(ctx context.Context, selects Selection,
 			continue
 		}
 		if err := r.eachIn(ctx, &r.Slots[i], func(saved *queue.PendingMove) error {
-			q := r.byID[saved.Partition.Queue]
-			if q == nil || isMoving(saved) || saved.Moved.Trail.IsDeleted() || !selects(q) {
+			q, inTransit := r.destination(saved)
+			if q == nil || inTransit || saved.Moved.Trail.IsDeleted() || !selects(q) {
 				return nil
 			}
 			return use(q, saved)
@@ -204,23 +204,4 @@ func (r *reading) describe(q *catalog.Queue, saved *queue.PendingMove) *Message 
 		m.VisibleAtMs += moved.DelayMs
 	}
 	return m
-}
-
-func isMoving(saved *queue.PendingMove) bool { return saved.Moved.Number > 0 }
-
-// destination returns the queue to which a message belongs. A message that was being moved belongs to its target. The
-// result is nil if it had already arrived there, because the backup then has it twice.
-func (b *Backup) destination(saved *queue.PendingMove) *catalog.Queue {
-	from := b.byID[saved.Partition.Queue]
-	if !isMoving(saved) {
-		return from
-	}
-	if saved.Moved.Number <= b.arrived[saved.Partition] {
-		return nil
-	}
-	target := b.byName[saved.Target]
-	if target == nil || !target.HasLeader() || (target.FIFO && saved.Moved.Group == "") {
-		return from
-	}
-	return target
 }

@@ -37,13 +37,15 @@ func TestAMovingMessageIsReadOnceAndAfterTheOthersOfItsTarget(t *testing.T) {
 			Target: queue.Target{Account: account, Name: target},
 			Moved:  queue.Moved{Number: move, Send: queue.Send{Body: []byte(body)}}}
 	}
+	replayed := message(source, "replayed without a target", 10, "deleted")
+	replayed.Moved.SentMs, replayed.Moved.Trail = 1, &queue.Trail{Replayed: true}
 	all := records{queues: []*catalog.Queue{source, dead}}
 	manifest := Manifest{
 		Format:  format,
 		Catalog: write("1-queues", func(w *fileWriter) error { return all.write(w, nil) }),
 		Slots: []File{
 			slot("1-slot-0", message(source, "arrived", 7, "dead"), message(source, "on its way", 8, "dead"),
-				message(source, "without a target", 9, "deleted"), message(source, "waiting", 0, "")),
+				message(source, "without a target", 9, "deleted"), replayed, message(source, "waiting", 0, "")),
 			slot("1-slot-1", message(dead, "arrived", 0, "")),
 		},
 		Arrived: []Arrived{{Queue: source.ID, Number: 7}},
@@ -62,5 +64,5 @@ func TestAMovingMessageIsReadOnceAndAfterTheOthersOfItsTarget(t *testing.T) {
 		return bodies
 	}
 	require.Equal(t, []string{"arrived", "on its way"}, bodiesIn("dead"))
-	require.Equal(t, []string{"waiting", "without a target"}, bodiesIn("orders"))
+	require.Equal(t, []string{"without a target", "waiting", "replayed without a target"}, bodiesIn("orders"))
 }

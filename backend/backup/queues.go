@@ -44,7 +44,17 @@ func mark(key [32]byte, backup uint64) [32]byte {
 }
 
 func isMarked(q *catalog.Queue, backup uint64) bool {
-	return mark(q.ReceiptKey, backup) == q.ReceiptKey
+	return mark(q.ReceiptKey, backup) == q.ReceiptKey || hasSecondPassMark(q, backup)
+}
+
+// secondPassMark is the mark of a queue that gets its messages in transit in a second pass (transit.go).
+//
+// Releases up to level 13 transfer these messages in the first pass, and so under other move numbers. The mark says
+// which numbers a queue may already have. Without it, a restore that another release resumes would store them twice.
+func secondPassMark(key [32]byte, backup uint64) [32]byte { return mark(key, ^backup) }
+
+func hasSecondPassMark(q *catalog.Queue, backup uint64) bool {
+	return secondPassMark(q.ReceiptKey, backup) == q.ReceiptKey
 }
 
 // eachOf calls do for the queues of the backup, several at a time, in ascending order of rank. Ranks are 0 to 2.
@@ -178,6 +188,9 @@ func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) er
 		return fmt.Errorf("generate a key for receipt handles: %w", err)
 	}
 	like.ReceiptKey = mark(like.ReceiptKey, r.backup.ID)
+	if r.backup.needsSecondPass(q) {
+		like.ReceiptKey = secondPassMark(like.ReceiptKey, r.backup.ID)
+	}
 	return r.persist(ctx, patience, func(ctx context.Context) error {
 		made, err := r.Catalog.ImportQueue(ctx, &like)
 		if errors.Is(err, metadata.ErrQueueExists) { // a response may have been lost; the URLs are suspended

@@ -37,10 +37,11 @@ type Backup struct {
 	bytes map[uint64]int64
 	// arrived is Manifest.Arrived, by partition.
 	arrived map[queue.PartitionID]uint64
-	// queuesIn has the IDs of the queues with messages in each intact file, by its name. withMoves has the files in which
-	// a message was moving to another queue.
-	queuesIn  map[string]map[uint64]bool
-	withMoves map[string]bool
+	// queuesIn has the IDs of the queues with messages in each intact file, by its name. withTransit has the files with
+	// messages in transit (transit.go), and transitTargets the IDs of the queues to which these belong.
+	queuesIn       map[string]map[uint64]bool
+	withTransit    map[string]bool
+	transitTargets map[uint64]bool
 }
 
 // Open reads all files of a backup. It returns an error only if nothing can be restored. keys returns the keys that may
@@ -53,7 +54,8 @@ func Open(ctx context.Context, store Store, report Reporter,
 	}
 	b := &Backup{Manifest: m, store: store, damaged: map[string]error{}, sealedWith: map[uint64]map[uint64]bool{},
 		handed: map[queue.ForwardedPrefix]*catalog.Queue{}, bytes: map[uint64]int64{},
-		arrived: map[queue.PartitionID]uint64{}, queuesIn: map[string]map[uint64]bool{}, withMoves: map[string]bool{}}
+		arrived: map[queue.PartitionID]uint64{}, queuesIn: map[string]map[uint64]bool{}, withTransit: map[string]bool{},
+		transitTargets: map[uint64]bool{}}
 	for _, a := range m.Arrived {
 		b.arrived[queue.PartitionID{Queue: a.Queue, Partition: a.Partition}] = a.Number
 	}
@@ -100,8 +102,9 @@ func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
 		if _, id := catalog.ParseTopicRecord(q.Name); id != "" && m.Receives > 0 {
 			handed[queue.ForwardedIDPrefix(q.Name, m.MessageID)] = q
 		}
-		if isMoving(saved) {
-			b.withMoves[file.Name] = true
+		if to, inTransit := b.destination(saved); inTransit {
+			b.withTransit[file.Name] = true
+			b.transitTargets[to.ID] = true
 		}
 		if !m.Trail.IsDeleted() { // kept messages make way for the others
 			b.bytes[q.ID] += int64(len(record))
