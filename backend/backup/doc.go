@@ -16,8 +16,9 @@
 // if there is a passphrase that encrypts it (keyring.go).
 //
 // Reading order: take.go, save.go and gaps.go make a backup, survey.go reads it, and restore.go, queues.go, fill.go,
-// lane.go and logs.go restore it. manifest.go, catalog.go, keys.go and store.go have the format. rotate.go, turn.go,
-// newest.go and place.go make, delete and find dated backups. inspect.go says whether a restore could succeed, and
-// watch.go reports that. series.go recognizes the backups of a clone, and guard.go bounds the wait for a hung mount.
-// messages.go reads the messages without a cluster. Package backend/backup/s3 has the [Store] for buckets.
+// lane.go and logs.go restore it. transit.go places the messages that were moving. manifest.go, catalog.go, keys.go
+// and store.go have the format. rotate.go, turn.go, newest.go and place.go make, delete and find dated backups, and
+// order.go orders those of different clusters. inspect.go says whether a restore could succeed, and watch.go reports
+// that. series.go recognizes the backups of a clone, and guard.go bounds the wait for a hung mount. messages.go reads
+// the messages without a cluster. Package backend/backup/s3 has the [Store] for buckets.
 package backup

@@ -35,8 +35,9 @@ type Inspection struct {
 
 	// known is the state of the catalog before the destination was read.
 	known *catalog.Backups
-	// serial is the serial number of Newest. It counts only if conclusive is true: an unreadable backup may be newer.
-	serial     uint64
+	// dated is the directory of Newest. Its serial number counts only if conclusive is true: an unreadable backup may be
+	// newer.
+	dated      dated
 	conclusive bool
 	// goodAt and incompleteAt are the times in the names of the backups that count for the schedule.
 	goodAt, incompleteAt []time.Time
@@ -55,7 +56,7 @@ func (found *Inspection) obstacle() error {
 // Inspect finds out from the contents of a destination whether a restore could succeed now, and how old the data would
 // be. The schedule, status, check and the metric of the backup age all use its result. It chooses as [Search.Find]
 // does, but reads only listings and manifests, so it does not notice damage inside a file of the right size. In S3 it
-// normally takes three LIST and two GET requests.
+// normally takes three LIST and two GET requests, and one more LIST for each other cluster.
 //
 // It changes nothing. An error means that the catalog is unavailable. A fault of the destination is a Problem.
 func (in *Installation) Inspect(ctx context.Context, place Place) (*Inspection, error) {
@@ -144,7 +145,7 @@ func (found *Inspection) blame(problem error) {
 func (in *Installation) findNewest(ctx context.Context, own []dated, found *Inspection) {
 	found.conclusive = true
 	for i, d := range own {
-		stage, err := d.stage(ctx)
+		stage, err := d.readStage(ctx)
 		if err == nil {
 			if unknown := d.checkKnown(ctx, stage, found.known); unknown != nil {
 				found.Problem, found.conclusive = unknown, false
@@ -165,7 +166,7 @@ func (in *Installation) findNewest(ctx context.Context, own []dated, found *Insp
 			found.blame(d.unreadable(err))
 			found.conclusive = false
 		case manifest != nil:
-			found.Newest, found.Name, found.serial = manifest, d.name, d.serial
+			found.Newest, found.Name, found.dated = manifest, d.name, d
 			// Its data is newer than that of all lower serial numbers, even if the clock of its maker was behind.
 			for _, older := range own[i:] {
 				found.goodAt = append(found.goodAt, older.began())
@@ -181,18 +182,21 @@ func (in *Installation) findRival(ctx context.Context, others []dated, found *In
 	if found.Newest.Queues == 0 { // the replacement of a lost cluster, before its restore
 		return
 	}
-	outranked := map[uint64]bool{} // clusters whose newest good backup has an earlier date than ours
-	for i, d := range others {
-		mayWin := func(o dated) bool { return o.cluster == d.cluster && o.name >= found.Name }
-		if outranked[d.cluster] || !slices.ContainsFunc(others[i:], mayWin) {
+	outranked := map[uint64]bool{} // clusters whose newest good backup is older than ours
+	for _, d := range others {
+		if outranked[d.cluster] || found.dated.isMarkedAfter(d) {
 			continue
 		}
-		stage, err := d.stage(ctx)
+		stage, err := d.readStage(ctx)
 		var manifest *Manifest
-		if stage == markGood && d.name < found.Name {
-			outranked[d.cluster] = true
-		} else if stage == markGood {
+		switch {
+		case err != nil && d.name < found.Name: // a restore cannot read its marks either, and goes by its date
+			continue
+		case stage != markGood:
+		case d.isNewerThan(found.dated):
 			manifest, err = in.checkRestorable(ctx, d.Place)
+		default:
+			outranked[d.cluster] = true
 		}
 		if err != nil && !isUnusable(err) {
 			found.blame(d.unreadable(err))

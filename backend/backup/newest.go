@@ -1,13 +1,13 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
+	"time"
 )
 
 // Search finds the backup to restore from a place.
@@ -15,19 +15,22 @@ type Search struct {
 	Reporter
 	// Keys is as for Open.
 	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
+	// Now is the current time, by which dates in the future are recognized.
+	Now time.Time
 	// begun is the id of the backup whose restore continues, or 0.
 	begun uint64
 }
 
 // Find is Search.Find for a restore into the installation. With again it returns the backup whose restore has begun.
 func (in *Installation) Find(ctx context.Context, place Place, again bool) (Store, error) {
-	s := Search{Reporter: in.Reporter, Keys: func(ctx context.Context, id uint64) (keys [][]byte, err error) {
+	s := Search{Reporter: in.Reporter, Now: in.Host.Clock.Now()}
+	s.Keys = func(ctx context.Context, id uint64) (keys [][]byte, err error) {
 		err = in.persist(ctx, tryTimeout, func(ctx context.Context) error {
 			keys, err = in.Keys(ctx, id)
 			return err
 		})
 		return keys, err
-	}}
+	}
 	if again {
 		known, err := in.Catalog.Backups(ctx)
 		if err != nil {
@@ -74,6 +77,9 @@ func (s Search) Find(ctx context.Context, place Place) (Store, error) {
 				continue
 			} else if err != nil { // an outage of the store must not bring back older data
 				return nil, d.unreadable(err)
+			}
+			if err := good[0].checkDate(s.Now, clusters[i+1:]); err != nil {
+				return nil, err
 			}
 			s.Say("the newest good backup is " + d.name)
 			for _, name := range forbidden {
@@ -139,7 +145,7 @@ func withoutEmptyClusters(ctx context.Context, all []dated) ([]dated, error) {
 func (s Search) rank(ctx context.Context, all []dated) (clusters [][]dated, forbidden []string, err error) {
 	good := map[uint64][]dated{}
 	for _, d := range all {
-		switch stage, err := d.stage(ctx); {
+		switch stage, err := d.readStage(ctx); {
 		case errors.Is(err, fs.ErrPermission):
 			good[d.cluster] = append(good[d.cluster], d)
 			forbidden = append(forbidden, d.name)
@@ -154,8 +160,7 @@ func (s Search) rank(ctx context.Context, all []dated) (clusters [][]dated, forb
 				", so it may not have been verified")
 		}
 	}
-	clusters = slices.SortedFunc(maps.Values(good), func(a, b []dated) int { return cmp.Compare(b[0].name, a[0].name) })
-	return clusters, forbidden, nil
+	return newestFirst(slices.Collect(maps.Values(good))), forbidden, nil
 }
 
 // verify reads all files of a backup, and returns the first fault.

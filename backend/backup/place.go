@@ -17,6 +17,7 @@ import (
 //	2026-12-21T000004Z-5f0c2a9e41d7b3c8-12/   time, catalog.BackupTurns.Cluster and serial number
 //	    manifest.json, ID-queues ...          an ordinary backup
 //	    good or incomplete                    an empty file, written after the check
+//	    after-CLUSTER-SERIAL                  an empty file, only after a wrong clock (order.go)
 //
 // The serial number orders the backups of a cluster, because a clock may have been wrong.
 
@@ -53,11 +54,13 @@ type dated struct {
 	Place
 	name            string
 	cluster, serial uint64
+	// files are the names of its files, once readStage has listed them.
+	files []string
 }
 
 func newDated(place Place, began time.Time, cluster, serial uint64) dated {
 	name := fmt.Sprintf("%s-%016x-%d", began.UTC().Format(timeInName), cluster, serial)
-	return dated{place.Below(name), name, cluster, serial}
+	return dated{Place: place.Below(name), name: name, cluster: cluster, serial: serial}
 }
 
 // datedAmong returns the dated backups among the names in a place. The newest backup of each cluster comes first.
@@ -66,7 +69,7 @@ func datedAmong(place Place, names []string) (all []dated) {
 		if parts := datedName.FindStringSubmatch(name); parts != nil {
 			cluster, _ := strconv.ParseUint(parts[1], 16, 64) // the pattern admits only numbers that fit
 			serial, _ := strconv.ParseUint(parts[2], 10, 64)
-			all = append(all, dated{place.Below(name), name, cluster, serial})
+			all = append(all, dated{Place: place.Below(name), name: name, cluster: cluster, serial: serial})
 		}
 	}
 	slices.SortFunc(all, func(a, b dated) int {
@@ -95,11 +98,15 @@ func (d dated) unreadable(cause error) error {
 }
 
 // stage returns the file that shows how far the backup has come: a mark, ManifestName, or "" without a manifest.
-func (d dated) stage(ctx context.Context) (string, error) {
+func (d dated) stage(ctx context.Context) (string, error) { return d.readStage(ctx) }
+
+// readStage is stage, and also sets d.files.
+func (d *dated) readStage(ctx context.Context) (string, error) {
 	files, err := d.List(ctx)
 	if err != nil {
 		return "", fmt.Errorf("list %s: %w", d.name, err)
 	}
+	d.files = files
 	for _, name := range []string{markIncomplete, markGood, ManifestName} {
 		if slices.Contains(files, name) {
 			return name, nil
@@ -127,7 +134,7 @@ func (d dated) removeFrom(ctx context.Context, place Place) error {
 		return !slices.Contains(files, name)
 	})
 	for _, name := range files {
-		if dataName.MatchString(name) {
+		if _, _, isAfter := parseAfter(name); isAfter || dataName.MatchString(name) {
 			own = append(own, name)
 		}
 	}

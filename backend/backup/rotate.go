@@ -140,7 +140,7 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 		}
 	}
 	began := t.Host.Clock.Now()
-	older, err := t.ownBackups(ctx, r, done.Found.known)
+	older, foreign, err := t.listBackups(ctx, r, done.Found.known)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 		serial = max(serial, older[0].serial+1)
 	}
 	d := newDated(r.Place, began, t.cluster(), serial)
-	made, mark, err := t.takeChecked(ctx, r, d)
+	made, mark, err := t.takeChecked(ctx, r, d, foreign)
 	if errors.Is(err, errOvertaken) { // a clone has used the same name, and the directory has its backup
 		return err
 	}
@@ -185,29 +185,28 @@ func (t *turn) rotate(ctx context.Context, r *Rotation, done *RotateResult) erro
 	return nil
 }
 
-// ownBackups returns this cluster's backups, the newest first. It deletes files without a manifest, because they may
-// occupy the room that the next backup needs.
-func (t *turn) ownBackups(ctx context.Context, r *Rotation, known *catalog.Backups) (own []dated, err error) {
+// listBackups returns this cluster's backups, the newest first, and those of other clusters. It deletes its own files
+// without a manifest, because they may occupy the room that the next backup needs.
+func (t *turn) listBackups(ctx context.Context, r *Rotation, known *catalog.Backups) (own, foreign []dated, err error) {
 	names, err := r.Place.List(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", r.Name, err)
+		return nil, nil, fmt.Errorf("list %s: %w", r.Name, err)
 	}
 	if slices.Contains(names, ManifestName) {
-		return nil, fmt.Errorf("%s is a backup itself: dated backups need another directory or prefix", r.Name)
+		return nil, nil, fmt.Errorf("%s is a backup itself: dated backups need another directory or prefix", r.Name)
 	}
 	// The turn has lasted until now, so none of the names belongs to a later turn.
 	if err := t.renew(ctx, catalog.DestinationTimes{}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	others := 0
 	for _, d := range datedAmong(r.Place, names) {
 		if d.cluster != t.cluster() {
-			others++
+			foreign = append(foreign, d)
 			continue
 		}
 		stage, err := d.stage(ctx)
 		if unknown := d.checkKnown(ctx, stage, known); unknown != nil && len(own) == 0 {
-			return nil, unknown
+			return nil, nil, unknown
 		}
 		isMarked := stage == markGood || stage == markIncomplete
 		if !isMarked && len(own) == 0 && d.serial > t.before.Count {
@@ -217,14 +216,15 @@ func (t *turn) ownBackups(ctx context.Context, r *Rotation, known *catalog.Backu
 			own = append(own, d) // deleteOldest tries again, and reports errors
 		}
 	}
-	if others > 0 {
-		t.Say(fmt.Sprintf("%s has backups of other clusters (%d), which are kept until you delete them", r.Name, others))
+	if n := len(foreign); n > 0 {
+		t.Say(fmt.Sprintf("%s has backups of other clusters (%d), which are kept until you delete them", r.Name, n))
 	}
-	return own, nil
+	return own, foreign, nil
 }
 
-// takeChecked makes a backup, reads it back, and marks it.
-func (t *turn) takeChecked(ctx context.Context, r *Rotation, d dated) (made *TakeResult, mark string, err error) {
+// takeChecked makes a backup, reads it back, and marks it. foreign are the earlier backups of other clusters.
+func (t *turn) takeChecked(ctx context.Context, r *Rotation, d dated,
+	foreign []dated) (made *TakeResult, mark string, err error) {
 	if made, err = t.takeUnnoted(ctx, d); err != nil {
 		return nil, "", err
 	}
@@ -233,6 +233,9 @@ func (t *turn) takeChecked(ctx context.Context, r *Rotation, d dated) (made *Tak
 		return nil, "", fmt.Errorf("the new backup failed verification, so all earlier backups are kept: %w", err)
 	}
 	if err := t.checkNoClone(ctx, r.Place, d); err != nil {
+		return nil, "", err
+	}
+	if err := d.markAfter(ctx, foreign); err != nil {
 		return nil, "", err
 	}
 	if err := t.noteWritten(ctx, made.Manifest); err != nil {

@@ -96,8 +96,8 @@ func (r *Rotation) noteOf(found *Inspection, clock node.Clock) catalog.BackupNot
 	note := catalog.BackupNote{Step: catalog.BackupsInspected, Backup: r.id()}
 	report.Serial = found.known.Report(report.Destination, report.Machine).Serial
 	if found.conclusive {
-		note.Lost = found.serial < report.Serial
-		report.Serial = found.serial
+		note.Lost = found.dated.serial < report.Serial
+		report.Serial = found.dated.serial
 	}
 	if found.Problem != nil {
 		report.Problem = found.Problem.Error()
@@ -124,8 +124,7 @@ func (r *Rotation) nextAfter(found *Inspection, now time.Time) (due time.Time, l
 	if record := found.known.Turns.Destination(r.id()); record.GoodMs != 0 || record.IncompleteMs != 0 {
 		held.GoodMs, held.IncompleteMs = latestMs(found.goodAt), latestMs(found.incompleteAt)
 	}
-	// A restore chooses among clusters by the date of their newest backup. So a date from a wrong clock must not stay
-	// the newest: after a restore, it would hide the backups of this cluster's successor.
+	// A date from a wrong clock must not stay the newest, because it says nothing about the age of the backup.
 	if found.Newest != nil && !r.isPlausible(found.Newest.Began, now) {
 		held.GoodMs = 0
 	}

@@ -19,6 +19,17 @@ func IsBackup(ctx context.Context, g *cli.Global, name string) bool {
 	return err == nil && backup.HasBackups(ctx, place)
 }
 
+// findBackup returns the backup in a place that a restore would use. keys is as for backup.Open.
+func findBackup(ctx context.Context, g *cli.Global, place backup.Place, report backup.Reporter,
+	keys func(context.Context, uint64) ([][]byte, error)) (backup.Store, error) {
+	host, err := cli.OpenHost(g, "console", "")
+	if err != nil {
+		return nil, err
+	}
+	defer host.Tasks.Stop()
+	return backup.Search{Reporter: report, Keys: keys, Now: host.Clock.Now()}.Find(ctx, place)
+}
+
 // ErrNoBackupKeys means that a backup is signed, and that neither a passphrase nor a keyring was given.
 var ErrNoBackupKeys = errors.New("the backup is encrypted: give its --passphrase, or the cluster's --keyring")
 
@@ -37,7 +48,7 @@ func OpenBackup(ctx context.Context, g *cli.Global, from, passphraseFile string,
 			return err
 		}
 		if passphraseFile != "" && carried.isEmpty() {
-			if _, err := (backup.Search{Reporter: report}).Find(ctx, place); err != nil {
+			if _, err := findBackup(ctx, g, place, report, nil); err != nil {
 				return err
 			}
 			return errors.New(noCarriedKeyring(from) + ": pass it with --keyring")
@@ -51,7 +62,7 @@ func OpenBackup(ctx context.Context, g *cli.Global, from, passphraseFile string,
 				return given.BackupKeys(id), nil
 			}
 		}
-		store, err := backup.Search{Reporter: report, Keys: keys}.Find(ctx, place)
+		store, err := findBackup(ctx, g, place, report, keys)
 		if err != nil {
 			return err
 		}

@@ -219,7 +219,7 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	}
 	var found checked
 	if err := report(g, func(report backup.Reporter, _ func()) error {
-		store, err := backup.Search{Reporter: report, Keys: keys}.Find(ctx, place)
+		store, err := findBackup(ctx, g, place, report, keys)
 		if err != nil {
 			return err
 		}
