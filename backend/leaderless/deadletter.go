@@ -29,7 +29,7 @@ const (
 	// hiddenFor is how long other hosts wait for the one that moves a message.
 	hiddenFor = 2 * time.Second
 	// asideMax limits the moves in flight, and the messages that one receive hides. Messages beyond the limit are hidden
-	// for crowdedFor.
+	// for crowdedFor. But each dead-letter queue may always have one batch, so that an unavailable one blocks no other.
 	asideMax   = 1000
 	crowdedFor = 10 * time.Second
 	// transferTimeout limits one transfer. transferAgain is the backoff after a failed one.
@@ -57,6 +57,11 @@ type moves struct {
 	aside   map[Dot]asideMessage
 	hideAt  time.Time                  // when to hide these for longer
 	missing map[queue.Target]time.Time // when a dead-letter queue was found not to exist
+	served  map[queue.Target]bool      // the dead-letter queues for which transferTo runs
+}
+
+func newMoves() moves {
+	return moves{aside: map[Dot]asideMessage{}, missing: map[queue.Target]time.Time{}, served: map[queue.Target]bool{}}
 }
 
 // exhausted reports whether one more receive would be too many. spared is queue.Receive.NoRedrive.
@@ -71,21 +76,35 @@ func (m *Member) exhausted(q *contents, stored *message, now time.Time, spared b
 
 // setAside hides visible messages that were received too often, and begins their moves.
 func (m *Member) setAside(id uint64, messages []message, now time.Time) {
+	if len(messages) == 0 {
+		return
+	}
+	redrive := m.machine.queue(id).settings.fromCatalog.Redrive
+	forTarget := m.countAside(redrive.Target)
 	for i := range messages {
 		stored := &messages[i]
 		_, known := m.moves.aside[stored.dot]
-		if !known && len(m.moves.aside) >= asideMax {
+		if !known && len(m.moves.aside) >= asideMax && forTarget >= queue.BatchMax {
 			m.hide(id, stored, now.Add(crowdedFor))
 			continue
 		}
 		begun := m.hide(id, stored, now.Add(hiddenFor))
 		if !known {
-			m.moves.aside[stored.dot] = asideMessage{
-				queue: id, dot: stored.dot, begun: begun, redrive: m.machine.queue(id).settings.fromCatalog.Redrive,
-			}
+			m.moves.aside[stored.dot] = asideMessage{queue: id, dot: stored.dot, begun: begun, redrive: redrive}
+			forTarget++
 			signal(m.moving)
 		}
 	}
+}
+
+// countAside returns how many messages are on their way to a dead-letter queue.
+func (m *Member) countAside(target queue.Target) (messages int) {
+	for _, a := range m.moves.aside {
+		if a.redrive.Target == target {
+			messages++
+		}
+	}
+	return messages
 }
 
 // hide hides a message until a time, without a receive.
@@ -118,7 +137,8 @@ func (m *Member) inOrder() []asideMessage {
 	)
 }
 
-// transferAll moves messages to dead-letter queues until ctx ends.
+// transferAll moves messages to dead-letter queues until ctx ends. Each of these queues gets a task of its own, because
+// a transfer to an unavailable queue takes transferTimeout to fail.
 func (m *Member) transferAll(ctx context.Context) {
 	for {
 		select {
@@ -126,41 +146,55 @@ func (m *Member) transferAll(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		failed := map[queue.Target]bool{}
-		for batch := m.nextTransfer(failed); len(batch) > 0; batch = m.nextTransfer(failed) {
-			limited, cancel := context.WithTimeout(ctx, transferTimeout)
-			through, returned, err := m.Mover.Transfer(limited, batch)
-			cancel()
-			if err == nil {
-				m.settleTransfer(&batch[0], through, returned)
-				continue
-			}
-			if ctx.Err() != nil {
-				return
-			}
-			failed[batch[0].Target] = true // others go on
-			if errors.Is(err, backend.ErrMovesPaused) {
-				continue
-			}
-			m.host.Log.Warn("messages could not be moved to a dead-letter queue; trying again later", "slot", m.Slot, "target",
-				batch[0].Target.Name, "error", err)
-		}
-		if len(failed) > 0 {
-			signal(m.moving)
-			_ = node.Wait(ctx, m.host.Clock, transferAgain)
+		for _, target := range m.claimTargets() {
+			m.tasks.Go("move dead letters to "+target.Name, func(ctx context.Context) { m.transferTo(ctx, target) })
 		}
 	}
 }
 
-// nextTransfer returns the next batch of moves to one queue. They are in order, because a target ignores a move that
-// arrives after a later one of the same origin.
-func (m *Member) nextTransfer(failed map[queue.Target]bool) (batch []queue.PendingMove) {
+// claimTargets returns the dead-letter queues that have moves and no task. The caller must start their tasks.
+func (m *Member) claimTargets() (targets []queue.Target) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range m.inOrder() {
+		if target := a.redrive.Target; !m.moves.served[target] {
+			m.moves.served[target] = true
+			targets = append(targets, target)
+		}
+	}
+	return targets
+}
+
+// transferTo moves messages to one dead-letter queue until none is left, or ctx ends.
+func (m *Member) transferTo(ctx context.Context, target queue.Target) {
+	for batch := m.nextTransfer(target); len(batch) > 0; batch = m.nextTransfer(target) {
+		limited, cancel := context.WithTimeout(ctx, transferTimeout)
+		through, returned, err := m.Mover.Transfer(limited, batch)
+		cancel()
+		if err == nil {
+			m.settleTransfer(&batch[0], through, returned)
+			continue
+		}
+		if ctx.Err() == nil && !errors.Is(err, backend.ErrMovesPaused) {
+			m.host.Log.Warn("messages could not be moved to a dead-letter queue; trying again later", "slot", m.Slot, "target",
+				target.Name, "error", err)
+		}
+		if node.Wait(ctx, m.host.Clock, transferAgain) != nil {
+			return
+		}
+	}
+}
+
+// nextTransfer returns the next batch of moves to a queue. They are in order, because a target ignores a move that
+// arrives after a later one of the same origin. If there is none, the queue's task must end, and the next move gets a
+// new task.
+func (m *Member) nextTransfer(target queue.Target) (batch []queue.PendingMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, a := range m.inOrder() {
 		stored, ok := m.machine.queue(a.queue).get(a.dot)
-		if !ok || failed[a.redrive.Target] || len(batch) > 0 && (batch[0].Target != a.redrive.Target || batch[0].Partition !=
-			m.originOf(a.begun)) {
+		hasOtherOrigin := len(batch) > 0 && batch[0].Partition != m.originOf(a.begun)
+		if !ok || a.redrive.Target != target || hasOtherOrigin {
 			continue
 		}
 		moved := queue.Moved{Send: *stored.send, Number: a.begun.number(), SourceARN: a.redrive.SourceARN,
@@ -170,6 +204,9 @@ func (m *Member) nextTransfer(failed map[queue.Target]bool) (batch []queue.Pendi
 			Moved: moved}); len(batch) == queue.BatchMax {
 			break
 		}
+	}
+	if len(batch) == 0 {
+		delete(m.moves.served, target)
 	}
 	return batch
 }

@@ -26,9 +26,16 @@ type deadLetters struct {
 	bodies   []string
 }
 
+// hangingTarget is a queue without a quorum, so that a transfer waits until its end.
+const hangingTarget = "hanging"
+
 // Transfer stores messages.
-func (d *deadLetters) Transfer(_ context.Context, messages []queue.PendingMove) (through uint64,
+func (d *deadLetters) Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64,
 	returned bool, err error) {
+	if messages[0].Target.Name == hangingTarget {
+		<-ctx.Done()
+		return 0, false, ctx.Err()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if messages[0].Target.Name == d.away {
@@ -132,6 +139,34 @@ func TestADeadLetterQueueThatIsAwayStopsNobodyElse(t *testing.T) {
 		c.dead.away = ""
 		c.dead.mu.Unlock()
 		eventually(t, func() bool { return slices.Equal([]string{"bad"}, c.dead.has()) })
+	})
+}
+
+func TestAnUnavailableDeadLetterQueueStallsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		hanging := redrive
+		hanging.Target.Name = hangingTarget
+		c.configureWith(hanging)
+		exhaust := func() {
+			receive := queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: queue.BatchMax, VisibilityMs: 100}}
+			for range redrive.MaxReceives + 1 {
+				time.Sleep(200 * time.Millisecond)
+				for len(c.do("host-0", receive).Messages) > 0 {
+				}
+			}
+		}
+		c.send("host-0", slices.Repeat([]string{"stalled"}, asideMax)...)
+		exhaust()
+
+		require.Equal(t, queue.OK, c.do("host-0", queue.Command{Kind: queue.KindConfigure, Settings: &queue.Settings{
+			Account: "1", Name: "q", Partitions: 1, Version: 2, RetentionMs: 345_600_000, Redrive: redrive,
+		}}).Code)
+		c.version = 2
+		c.send("host-0", "healthy")
+		exhaust()
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, []string{"healthy"}, c.dead.has())
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"chasqui/backend/budget"
-	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/replication"
 )
@@ -109,7 +108,7 @@ func Start(host node.Host, config Config) (*Member, error) {
 		store: make(chan struct{}, 1), moving: make(chan struct{}, 1),
 		machine: newMachine(), roster: newRoster(config.Self, host.Clock.Now()), peers: map[string]*peer{},
 		polls:   map[uint64][]*poll{},
-		moves:   moves{aside: map[Dot]asideMessage{}, missing: map[queue.Target]time.Time{}},
+		moves:   newMoves(),
 		backups: backups{restores: map[Boot]bool{}},
 	}
 	if err := m.recover(); err != nil {

@@ -29,8 +29,10 @@ type cluster struct {
 	partition uint16
 	disks     map[string]*memdisk.Disk
 	dead      deadLetters
-	network   nodetest.MemoryNetwork
-	delays    delays
+	// version is that of the settings with which commands are sent. 0 stands for 1.
+	version uint64
+	network nodetest.MemoryNetwork
+	delays  delays
 
 	mu        sync.Mutex // guards the fields below
 	running   map[string]*running
@@ -143,7 +145,8 @@ func (c *cluster) do(name string, command queue.Command) *queue.Result {
 func (c *cluster) try(name string, command queue.Command) (*queue.Result, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Second)
 	defer cancel()
-	command.Partition, command.SettingsVersion = queue.PartitionID{Queue: testQueue, Partition: c.partition}, 1
+	command.Partition = queue.PartitionID{Queue: testQueue, Partition: c.partition}
+	command.SettingsVersion = max(c.version, 1)
 	return c.running[name].member.Do(ctx, &command, false)
 }
 

@@ -261,6 +261,46 @@ func (s *State) PendingMoves() []PendingMove {
 	return list
 }
 
+// NextMove names a partition that has pending moves, and the target of the first of them.
+type NextMove struct {
+	Partition PartitionID
+	Target    Target
+}
+
+// NextMoves returns the partitions that have pending moves, in order.
+func (s *State) NextMoves() []NextMove {
+	var list []NextMove
+	for _, id := range slices.SortedFunc(maps.Keys(s.partitionsWithMoves), PartitionID.Compare) {
+		if first, ok := s.partitions[id].moves.Min(); ok {
+			list = append(list, NextMove{Partition: id, Target: first.target})
+		}
+	}
+	return list
+}
+
+// PendingMovesOf is PendingMoves for one partition.
+func (s *State) PendingMovesOf(id PartitionID) []PendingMove {
+	if _, hasMovesOrTask := s.partitionsWithMoves[id]; !hasMovesOrTask {
+		return nil
+	}
+	return s.partitions[id].pendingMoves(TransferMax)
+}
+
+// ReplayTargets returns the targets of the pending replays of partition id (kept_replay.go), by the sequence numbers of
+// their messages.
+func (s *State) ReplayTargets(id PartitionID) map[uint64]Target {
+	targets := map[uint64]Target{}
+	if p := s.inspectablePartition(id); p != nil {
+		p.moves.Ascend(func(mv move) bool {
+			if mv.taken != nil && p.mustGet(mv.seq).trail.IsDeleted() {
+				targets[mv.seq] = mv.target
+			}
+			return true
+		})
+	}
+	return targets
+}
+
 // pendingBytesMax is the total size of messages at which pendingMoves stops.
 const pendingBytesMax = 1 << 20
 

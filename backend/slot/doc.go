@@ -44,6 +44,7 @@
 // Moves between queues:
 //
 //	move.go               transferring messages to another queue
+//	move_turns.go         sharing the transfers among partitions
 //	move_task.go          pacing move tasks (SQS: StartMessageMoveTask)
 //
 // Backlogs on disk:

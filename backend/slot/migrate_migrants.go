@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	// unconfirmedKeep is how long an Unconfirmed copy stays if the partition has left. The other slot may have lost the
 	// migration's entries too, and an operator can then export the messages from this copy.
 	unconfirmedKeep = 24 * time.Hour
+	// migrantChecksMax bounds the migrants that are checked at a time.
+	migrantChecksMax = 64
 )
 
 // IsImporting reports whether a partition is migrating to this slot. It takes no lock.
@@ -32,6 +35,8 @@ func (s *Slot) IsImporting() bool { return s.importing.Load() }
 
 // runMigrants checks the slot's migrants periodically, until ctx ends. It sleeps while there are none.
 func (s *Slot) runMigrants(ctx context.Context) {
+	checks := migrantChecks{slot: s, running: map[queue.PartitionID]bool{},
+		ended: make(chan queue.PartitionID, migrantChecksMax)}
 	for {
 		select {
 		case <-s.migrantsWake:
@@ -47,16 +52,48 @@ func (s *Slot) runMigrants(ctx context.Context) {
 				break
 			}
 			for i := range migrants {
-				if !s.replica.IsLeader() {
-					continue
-				}
-				if err := s.maintainMigrant(ctx, &migrants[i]); err != nil && ctx.Err() == nil {
-					s.host.Log.Debug("nothing can be done for a migrant yet", "slot", s.number, "partition",
-						migrants[i].Unit.String(), "error", err)
+				if s.replica.IsLeader() {
+					checks.start(ctx, &migrants[i])
 				}
 			}
 		}
 	}
+}
+
+// migrantChecks checks each migrant in a task of its own. The catalog may have shards, and one that is unavailable must
+// not keep the partitions of the other shards frozen.
+type migrantChecks struct {
+	slot *Slot
+	// running has the migrants whose checks have not been received from ended yet.
+	running map[queue.PartitionID]bool
+	ended   chan queue.PartitionID
+}
+
+// start begins the check of a migrant, unless its previous check still runs. It waits while too many checks run.
+func (c *migrantChecks) start(ctx context.Context, m *queue.Migrant) {
+	for len(c.ended) > 0 {
+		delete(c.running, <-c.ended)
+	}
+	if c.running[m.Unit] {
+		return
+	}
+	if len(c.running) == migrantChecksMax {
+		select {
+		case unit := <-c.ended:
+			delete(c.running, unit)
+		case <-ctx.Done():
+			return
+		}
+	}
+	s := c.slot
+	c.running[m.Unit] = true
+	s.tasks.Go(fmt.Sprintf("slot %d checks a migrant", s.number), func(ctx context.Context) {
+		if err := s.maintainMigrant(ctx, m); err != nil && ctx.Err() == nil {
+			s.host.Log.Debug("nothing can be done for a migrant yet", "slot", s.number, "partition", m.Unit.String(),
+				"error", err)
+		}
+		c.ended <- m.Unit
+	})
 }
 
 // maintainMigrant unfreezes, activates or discards a migrant, or leaves it alone if its outcome is still open. m.Unit

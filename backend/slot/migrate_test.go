@@ -97,6 +97,40 @@ func TestTheCatalogDecidesOnUnconfirmedPartitions(t *testing.T) {
 	})
 }
 
+// shardedCatalog has one shard that does not respond. The other one has each queue in slot 0.
+type shardedCatalog struct {
+	Migrator
+	settings queue.Settings
+	down     queue.PartitionID
+}
+
+func (c shardedCatalog) Locate(ctx context.Context, id queue.PartitionID, _, _ string) (backend.Location, error) {
+	if id == c.down {
+		<-ctx.Done()
+		return backend.Location{}, backend.ErrUnavailable
+	}
+	return backend.Location{Configure: &queue.Command{Partition: id, Kind: queue.KindConfigure, Settings: &c.settings},
+		AsOf: 9}, nil
+}
+
+func TestAnUnavailableShardStallsNoOtherMigrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		settings := queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000, Partitions: 1}
+		down, healthy := queue.PartitionID{Queue: 1}, queue.PartitionID{Queue: 2}
+		for _, id := range []queue.PartitionID{down, healthy} {
+			require.Equal(t, queue.OK, s.doAt(t, id, queue.Command{Kind: queue.KindConfigure, Settings: &settings}).Code)
+		}
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSkip}).Code)
+		s.migrator = shardedCatalog{settings: settings, down: down}
+		s.tasks.Go("migrants", s.runMigrants)
+		time.Sleep(2 * migrantInterval)
+		receive := queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}
+		require.Equal(t, queue.OK, s.doAt(t, healthy, receive).Code)
+		require.Equal(t, queue.NeedSettings, s.doAt(t, down, receive).Code)
+	})
+}
+
 // willingSlot takes every partition.
 type willingSlot struct{ Migrator }
 

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync/atomic"
 	"time"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
-	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/health"
 )
@@ -72,22 +70,30 @@ const (
 	transferTimeout = 10 * time.Second
 )
 
-// mover moves a slot's messages to other queues while this host leads the slot. It decides what to move and when, and
-// leaves each transfer to a Mover. Only its own task uses its fields.
+// mover moves a slot's messages to other queues while this host leads the slot. Its own task decides what to move and
+// when, and starts another task for each batch. A batch uses only the fields slot, target and ended.
 type mover struct {
 	slot   *Slot
 	target Mover
 	// lastSteps has the latest step of each partition's move task; see move_task.go.
 	lastSteps map[queue.PartitionID]taskStep
-	// backoffs has the partitions whose target is full or does not exist, or whose message bodies no host can read. They
-	// are retried after failedInterval, and other partitions do not wait for them.
-	backoffs map[queue.PartitionID]backoff
+	// turns decides which partitions transfer a batch; see move_turns.go.
+	turns turns
+	// ended gets the outcome of each batch. It has space for all that can run at a time.
+	ended chan batchOutcome
 }
 
-// backoff says when a transfer of a partition has failed. reason is for operators, and may be "".
-type backoff struct {
-	since  time.Time
-	reason string
+func newMover(s *Slot, target Mover) *mover {
+	return &mover{slot: s, target: target, turns: turns{}, ended: make(chan batchOutcome, batchesMax)}
+}
+
+// batchOutcome is the result of transferBatch.
+type batchOutcome struct {
+	partition queue.PartitionID
+	target    queue.Target
+	// deadLettersStay is true if the messages are visible again, because their dead-letter queue does not exist.
+	deadLettersStay bool
+	err             error
 }
 
 // run executes moves whenever it is woken or its timer fires, until ctx ends.
@@ -107,21 +113,26 @@ func (m *mover) run(ctx context.Context) {
 	}
 }
 
-// runMoves transfers messages and advances move tasks for as long as it makes progress. It returns the time after which
-// it should be called again.
+// runMoves starts the batches that may begin, and advances the move tasks that are due. It returns the time after which
+// it should be called again. The end of a batch wakes the mover earlier.
 func (m *mover) runMoves(ctx context.Context) time.Duration {
 	s := m.slot
+	// caughtUp says that a command of this call, or of a batch that has just ended, was applied.
 	caughtUp := false
 	for s.replica.IsLeader() && ctx.Err() == nil {
+		if m.collectOutcomes(ctx) {
+			caughtUp = true
+		}
 		s.mu.Lock()
 		tasks := s.state.Tasks()
-		pending := s.state.PendingMoves()
+		pending := s.state.NextMoves()
 		paused := s.state.MovesPaused()
 		s.mu.Unlock()
 		if paused {
 			return pausedInterval
 		}
-		if len(pending) > 0 && !caughtUp {
+		chosen := m.turns.choose(pending, s.host.Clock.Now())
+		if len(chosen) > 0 && !caughtUp {
 			// A new leader may still be replaying its log. It would see moves that were finished long ago, and their
 			// target may no longer recognize them as duplicates.
 			if s.replica.ReadBarrier(ctx) != nil {
@@ -131,17 +142,20 @@ func (m *mover) runMoves(ctx context.Context) time.Duration {
 			continue
 		}
 
-		round := m.transferPending(ctx, pending)
-		m.reportWaiting(round.waitReason)
+		for _, id := range chosen {
+			m.startBatch(id)
+		}
+		m.reportWaiting(m.turns.waitReason(pending))
 		due := m.dueTasks(tasks) // the move tasks that should now mark their next messages (move_task.go)
 		allStepsSucceeded := m.stepTasks(ctx, due)
 		switch {
-		case round.failed || !allStepsSucceeded:
+		case !allStepsSucceeded:
 			return failedInterval
-		case round.moved || len(due) > 0: // there may be more to do, so the loop continues at once
+		case len(due) > 0: // there may be new moves, so the loop continues at once
+			caughtUp = true
 		case len(tasks) > 0:
 			return m.untilNextStep()
-		case len(pending) > 0: // all these partitions are backing off
+		case len(pending) > 0: // some of these partitions may be backing off
 			return failedInterval
 		default:
 			return idleInterval
@@ -150,78 +164,65 @@ func (m *mover) runMoves(ctx context.Context) time.Duration {
 	return idleInterval
 }
 
-// transferRound is the outcome of transferPending.
-type transferRound struct {
-	moved      bool   // a batch has succeeded
-	failed     bool   // a batch has failed in a way that should pause all moves
-	waitReason string // tells operators why some messages cannot move, or is ""
+// startBatch transfers the next messages of a partition in a task of its own, so that no other partition waits for
+// their target.
+func (m *mover) startBatch(id queue.PartitionID) {
+	s := m.slot
+	s.mu.Lock()
+	messages := s.state.PendingMovesOf(id)
+	s.mu.Unlock()
+	if len(messages) == 0 { // they have just been purged, or have left with their partition
+		return
+	}
+	m.turns.begin(id)
+	s.tasks.Go(fmt.Sprintf("slot %d moves messages", s.number), func(ctx context.Context) {
+		undeliverable, err := m.transferBatch(ctx, messages)
+		// Only dead letters back off. A move task does not retry, and its other messages must not wait.
+		deadLettersStay := undeliverable && isDeadLetter(&messages[0])
+		m.ended <- batchOutcome{partition: id, target: messages[0].Target, deadLettersStay: deadLettersStay, err: err}
+		signal(s.movesWake)
+	})
 }
 
-// transferPending transfers one batch for each partition in pending, which is ordered by partition.
-func (m *mover) transferPending(ctx context.Context, pending []queue.PendingMove) (round transferRound) {
+// collectOutcomes ends the turns of the batches that have ended, and reports whether any has succeeded.
+func (m *mover) collectOutcomes(ctx context.Context) (anySucceeded bool) {
 	s := m.slot
-	maps.DeleteFunc(m.backoffs, func(_ queue.PartitionID, b backoff) bool {
-		return node.Since(s.host.Clock, b.since) >= failedInterval
-	})
-	// A target that could not be located is tried only once. Each further lookup would delay the moves to other queues.
-	notLocated := map[queue.Target]bool{}
-	for len(pending) > 0 {
-		id := pending[0].Partition
-		target := pending[0].Target
-		n := 1
-		for n < len(pending) && pending[n].Partition == id {
-			n++
-		}
-		batch := pending[:n]
-		pending = pending[n:]
-
-		if b, backsOff := m.backoffs[id]; backsOff || notLocated[target] {
-			if round.waitReason == "" {
-				round.waitReason = b.reason
-			}
-			continue
-		}
-		err := m.transferBatch(ctx, batch)
-		if err == nil {
-			round.moved = true
-			m.skipPause(id) // a move task without a rate limit may mark its next messages at once
-			continue
-		}
-
-		notLocated[target] = errors.Is(err, backend.ErrLocationUnknown)
-		if ctx.Err() == nil && !errors.Is(err, backend.ErrMovesPaused) { // a pause for a backup needs no warning
+	for len(m.ended) > 0 {
+		o := <-m.ended
+		now := s.host.Clock.Now()
+		switch {
+		case o.err == nil && o.deadLettersStay:
+			anySucceeded = true
+			m.turns.fail(o.partition, now, "")
+		case o.err == nil:
+			anySucceeded = true
+			m.turns.succeed(o.partition, now)
+			m.skipPause(o.partition) // a move task without a rate limit may mark its next messages at once
+		case ctx.Err() != nil || errors.Is(o.err, backend.ErrMovesPaused): // a pause for a backup needs no warning
+			m.turns.fail(o.partition, now, "")
+		default:
 			s.host.Log.Warn("messages could not be moved to another queue; trying again later", "slot", s.number,
-				"partition", id.String(), "target", target.Name, "error", err)
-			round.waitReason = fmt.Sprintf("messages cannot be moved to queue %s/%s: %v", target.Account, target.Name, err)
-		}
-		targetIsFull := backend.IsOverloaded(err) || errors.Is(err, backend.ErrThrottled)
-		bodyIsLost := errors.Is(err, segmentstore.ErrMissing)
-		if targetIsFull || bodyIsLost {
-			m.backoffs[id] = backoff{since: s.host.Clock.Now(), reason: round.waitReason}
-		} else {
-			round.failed = true
+				"partition", o.partition.String(), "target", o.target.Name, "error", o.err)
+			reason := fmt.Sprintf("messages cannot be moved to queue %s/%s: %v", o.target.Account, o.target.Name, o.err)
+			m.turns.fail(o.partition, now, reason)
 		}
 	}
-	return round
+	return anySucceeded
 }
 
 // transferBatch transfers some messages of one partition, and finishes their moves. If their target does not exist, it
-// cancels the moves instead, and the messages are visible here again.
-func (m *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) error {
+// cancels the moves instead, and the messages are visible here again. undeliverable is then true.
+func (m *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) (undeliverable bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := m.slot.newBodyReader(ctx).read(lackingBodies(messages)); err != nil { // some bodies may be on disk
-		return err
+		return false, err
 	}
 	lastMove, undeliverable, err := m.target.Transfer(ctx, messages)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if undeliverable {
-		// Only dead letters back off. A move task does not retry, and its other messages must not wait.
-		if isDeadLetter(&messages[0]) {
-			m.backoffs[messages[0].Partition] = backoff{since: m.slot.host.Clock.Now()}
-		}
 		m.reportMissingTarget(&messages[0])
 	} else {
 		lastMove = m.transferFollowing(ctx, messages, lastMove)
@@ -231,9 +232,9 @@ func (m *mover) transferBatch(ctx context.Context, messages []queue.PendingMove)
 		FinishMoves: &queue.FinishMoves{Through: lastMove, Cancelled: undeliverable}}
 	result, err := m.slot.replica.Propose(ctx, finish.Encode())
 	if err == nil && result.(*queue.Result).Code == queue.MovesPaused {
-		return backend.ErrMovesPaused
+		return false, backend.ErrMovesPaused
 	}
-	return err
+	return undeliverable, err
 }
 
 // transferFollowing continues a batch after its first transfer. lastMove is the number of the last move that has

@@ -2,6 +2,8 @@ package slot
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -115,7 +117,8 @@ func TestAFinishedMoveIsNotTransferredAgain(t *testing.T) {
 		finish := queue.Command{Partition: partition, Kind: queue.KindFinishMoves,
 			FinishMoves: &queue.FinishMoves{Through: 1}}
 		s.replica.Submit(replication.Operation{Data: finish.Encode(), Done: func(any, error) {}})
-		(&mover{slot: s, target: target}).runMoves(t.Context())
+		newMover(s, target).runMoves(t.Context())
+		synctest.Wait()
 		require.Zero(t, target.moved.Load())
 	})
 }
@@ -140,6 +143,59 @@ func TestAMoveTaskThatHasFailedIsAProblemUntilTheNextOne(t *testing.T) {
 		require.Contains(t, problems[0].Text, "a move task has failed, because its destination 1/gone does not exist")
 		start(2, 1)
 		time.Sleep(2 * time.Second)
+		require.Empty(t, s.host.Problems.Problems())
+	})
+}
+
+// partlyDown is a Mover whose targets with the prefix "down" have no quorum, so that a transfer waits until its end.
+type partlyDown struct {
+	recovered atomic.Bool
+	moved     atomic.Int32
+}
+
+func (d *partlyDown) Transfer(ctx context.Context, messages []queue.PendingMove) (uint64, bool, error) {
+	if strings.HasPrefix(messages[0].Target.Name, "down") && !d.recovered.Load() {
+		<-ctx.Done()
+		return 0, false, backend.ErrUnavailable
+	}
+	d.moved.Add(int32(len(messages)))
+	return messages[len(messages)-1].Moved.Number, false, nil
+}
+
+// redrive fills a new queue, and starts a move task.
+func (s *Slot) redrive(t *testing.T, number uint64, messages int, target string) {
+	id := queue.PartitionID{Queue: number}
+	settings := &queue.Settings{Name: fmt.Sprint("q", number), Version: 1, RetentionMs: time.Hour.Milliseconds()}
+	require.Equal(t, queue.OK, s.doAt(t, id, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
+	for range messages {
+		send := queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("a")}}}
+		require.Equal(t, queue.OK, s.doAt(t, id, send).Code)
+	}
+	task := &queue.MoveTask{Operation: queue.TaskStart, ID: queue.TaskID{1},
+		Target: queue.Target{Account: "1", Name: target}}
+	start := queue.Command{Kind: queue.KindMoveTask, SettingsVersion: 1, MoveTask: task}
+	require.Equal(t, queue.OK, s.doAt(t, id, start).Code)
+}
+
+func TestUnavailableTargetsStallNoOtherMove(t *testing.T) {
+	const messages, stalled = 300, 10
+	synctest.Test(t, func(t *testing.T) {
+		target := new(partlyDown)
+		s := startWith(t, target)
+		for i := range uint64(stalled) {
+			s.redrive(t, 10+i, 1, fmt.Sprint("down-", i/2))
+		}
+		for round := range uint64(2) { // during the first transfers, and during their retries
+			s.redrive(t, 100+round, messages, "healthy")
+			time.Sleep(time.Second)
+			require.EqualValues(t, (round+1)*messages, target.moved.Load())
+			time.Sleep(transferTimeout + 2*failedInterval)
+		}
+		require.Contains(t, s.host.Problems.Problems()[0].Text, "cannot be moved to queue 1/down-0")
+
+		target.recovered.Store(true)
+		time.Sleep(transferTimeout + 2*failedInterval)
+		require.EqualValues(t, 2*messages+stalled, target.moved.Load())
 		require.Empty(t, s.host.Problems.Problems())
 	})
 }

@@ -118,6 +118,12 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 	}
 }
 
+// ReplayTargets returns the queues to which some of a partition's Messages were being replayed, by their sequence
+// numbers.
+func (s *Stopped) ReplayTargets(id queue.PartitionID) map[uint64]queue.Target {
+	return s.state.ReplayTargets(id)
+}
+
 // readOrSkip returns the bytes of a segment. If they cannot be read, it counts the segment and returns neither bytes
 // nor an error, so that the caller continues with the next segment.
 func (s *Stopped) readOrSkip(segment *queue.Segment) ([]byte, error) {
