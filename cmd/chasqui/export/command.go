@@ -2,8 +2,8 @@
 // for each queue.
 //
 // Reading order: command.go (the flags and the steps), backup.go (the messages of a backup), keys.go (the catalog and
-// the keys that decrypt messages), replicas.go (which copy of a slot is read), export.go (the files), salvage.go (the
-// messages that survive in damaged files).
+// the keys that decrypt messages), replicas.go (which copy of a slot is read), transit.go (the messages of an
+// unfinished replay), export.go (the files), salvage.go (the messages that survive in damaged files).
 package export
 
 import (
@@ -24,7 +24,6 @@ import (
 	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/cmd/chasqui/keyservices"
-	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -110,12 +109,7 @@ func (c *Command) Validate() error {
 
 // Run exports messages.
 func (c *Command) Run(g *cli.Global) error {
-	e := &exporter{
-		openers: map[string]*encryption.Decrypter{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
-		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
-		salvagedOpeners: map[accountKey]*encryption.Decrypter{}, asked: map[accountKey]bool{},
-		only: queue.Target{Account: c.Account, Name: c.Queue},
-	}
+	e := newExporter(queue.Target{Account: c.Account, Name: c.Queue})
 	ctx, release := cli.UntilSignal()
 	defer release()
 	export := exportBackup

@@ -62,6 +62,10 @@ type exporter struct {
 	slots   map[queue.PartitionID]int        // in which of the slots a partition was found
 	damaged []string                         // what is damaged or missing
 
+	// found has the queues of which a slot has a partition. It and inTransit are for transit.go.
+	found     map[queue.Target]bool
+	inTransit []replayInTransit
+
 	only   queue.Target // the queue of --queue; without a name, all queues are exported
 	stdout io.Writer    // gets the messages instead of files, unless it is nil
 	count  int          // of the messages that were read
@@ -77,6 +81,16 @@ type exporter struct {
 	mayBeDuplicates bool             // applies to the messages that are being added
 	salvagedCatalog *catalog.Catalog // nil unless the catalog has gaps; its IDs may be wrong
 	salvagedOpeners map[accountKey]*encryption.Decrypter
+}
+
+// newExporter returns an exporter for one queue, or for all if only has no name.
+func newExporter(only queue.Target) *exporter {
+	return &exporter{
+		openers: map[string]*encryption.Decrypter{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
+		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
+		salvagedOpeners: map[accountKey]*encryption.Decrypter{}, asked: map[accountKey]bool{},
+		only: only, found: map[queue.Target]bool{},
+	}
 }
 
 // writtenMessage names a message that was read. queue is the number of the queue in exporter.numbers from which it

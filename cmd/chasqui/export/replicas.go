@@ -88,6 +88,9 @@ func (e *exporter) readAll(ctx context.Context, hosts []*datadir.Stopped) error 
 			return err
 		}
 	}
+	if err := e.addInTransit(ctx); err != nil {
+		return err
+	}
 	for _, id := range incomplete {
 		if _, ok := e.slots[id]; !ok {
 			e.damaged = append(e.damaged,
@@ -174,12 +177,10 @@ func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotN
 			continue
 		}
 		e.slots[id] = slotNumber
-		if !e.selects(its.Account, its.Name) {
-			continue
-		}
-		file := e.file(&its, time.UnixMilli(read.NowMs).UTC(), read.Index)
+		e.found[queue.Target{Account: its.Account, Name: its.Name}] = true
 		var err error
-		if its.Log.Queue == id.Queue {
+		if its.Log.Queue == id.Queue && e.selects(its.Account, its.Name) {
+			file := e.file(&its, time.UnixMilli(read.NowMs).UTC(), read.Index)
 			err = read.Log(id, func(found []queue.Peeked, passed [][]uint64) error {
 				return e.add(ctx, file, &its, found, func(i int) (readBy []string) {
 					for _, reader := range passed[i] {
@@ -192,7 +193,7 @@ func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotN
 			})
 		}
 		if err == nil {
-			err = read.Messages(id, func(found []queue.Peeked) error { return e.add(ctx, file, &its, found, nil) })
+			err = e.readMessages(ctx, read, id, &its)
 		}
 		if err != nil {
 			return fmt.Errorf("queue %s: %w", its.Name, err)
