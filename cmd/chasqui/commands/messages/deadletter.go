@@ -164,6 +164,9 @@ again. Try a single message first:
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR -n 1
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR
 
+In a FIFO queue, a chosen message stays if an earlier message of its group stays, and the command exits with code 8. At
+a terminal it asks first, and --yes lets such messages overtake.
+
 These flags need sqs:ReceiveMessage and sqs:DeleteMessage on the dead-letter queue, and sqs:SendMessage or sns:Publish
 on the destinations. With other SQS services, the command receives the messages, sends copies and deletes the originals.
 
@@ -228,11 +231,11 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 			return err
 		}
 	}
+	if c.given() {
+		return c.moveChanged(g, selected, d)
+	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	if c.given() {
-		return c.moveChanged(ctx, g, selected, d)
-	}
 	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return err

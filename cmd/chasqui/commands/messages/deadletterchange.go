@@ -25,6 +25,7 @@ type changeFlags struct {
 	Without string `help:"Move only messages without this field." placeholder:"NAME"`
 	Set     string `help:"Set this field to a new value, adding it if necessary." placeholder:"NAME=VALUE"`
 	Count   *int   `help:"Move at most this many messages, as a trial." short:"n"`
+	Yes     bool   `help:"In a FIFO queue, let chosen messages overtake earlier messages of their group that stay."`
 }
 
 func (f *changeFlags) given() bool {
@@ -72,9 +73,8 @@ type changedLine struct {
 const rateMax = 500
 
 // moveChanged moves some of the dead letters, and says what becomes of them.
-func (c *deadLetterRedriveCommand) moveChanged(
-	ctx context.Context, g *cli.Global, selected *kong.Context, d *DeadLetterCommand,
-) error {
+func (c *deadLetterRedriveCommand) moveChanged(g *cli.Global, selected *kong.Context, d *DeadLetterCommand) error {
+	ctx := context.Background() // Ctrl-C ends the process until messages may move
 	change, err := c.change()
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (c *deadLetterRedriveCommand) moveChanged(
 
 	r := &filteredRedrive{
 		queue: inspector, name: inspector.Queue(), clock: progress.Clock(), rate: int(c.Rate), want: math.MaxInt,
-		take: peek.Take{Action: peek.Move, State: peek.Visible, To: to, Change: change},
+		take: peek.Take{Action: peek.Move, State: peek.Visible, To: to, Change: change}, mayOvertake: c.Yes,
 		show: func(moved, examined int) error {
 			return progress.ShowDetail(moved, fmt.Sprintf("searched %d", examined))
 		},
@@ -109,6 +109,14 @@ func (c *deadLetterRedriveCommand) moveChanged(
 	if c.Count != nil {
 		r.want = *c.Count
 	}
+	if r.keepsOrder() && g.CanAsk() && d.Output != "json" {
+		err := r.askAboutOvertaking(ctx, g.Ask, progress.Clear)
+		if err != nil && !errors.Is(err, access.ErrOtherService) {
+			return err
+		}
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
 	err = r.run(ctx)
 	line := &changedLine{Moved: r.moved}
 	reached := slices.Sorted(maps.Keys(r.reached))

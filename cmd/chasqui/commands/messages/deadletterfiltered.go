@@ -24,7 +24,9 @@ type filteredRedrive struct {
 	take peek.Take
 	// want bounds the messages that move. rate bounds them per second, unless it is 0.
 	want, rate int
-	show       func(moved, examined int) error
+	// mayOvertake lets a message of a FIFO queue move although the redrive passes over an earlier one of its group.
+	mayOvertake bool
+	show        func(moved, examined int) error
 
 	scanned peek.Progress
 	moved   int
@@ -36,6 +38,9 @@ type filteredRedrive struct {
 	refused map[string]int
 	// stopped are the sequences of a FIFO queue of which a message stays, so that the later ones must stay too.
 	stopped map[peek.Sequence]bool
+	// order is nil unless overtaking must be prevented. heldBack counts the chosen messages that stay because of it.
+	order    *groupOrder
+	heldBack int
 	// futile counts the latest takes in a row in which all messages were refused.
 	futile int
 	// nextBatch is when the rate allows the next take.
@@ -43,7 +48,7 @@ type filteredRedrive struct {
 }
 
 const (
-	// reasonsMax bounds filteredRedrive.refused, and stoppedMax bounds filteredRedrive.stopped.
+	// reasonsMax bounds filteredRedrive.refused, and stoppedMax bounds filteredRedrive.stopped and groupOrder.passed.
 	reasonsMax = 10
 	stoppedMax = 1_000_000
 	// batchesPerSecond spreads the messages of a redrive with a rate over each second.
@@ -60,22 +65,24 @@ func (r *filteredRedrive) run(ctx context.Context) error {
 	r.stopped = map[peek.Sequence]bool{}
 	filter := peek.Filter{Where: r.take.Change.Where, State: r.take.State}
 	request := peek.Scan{Filter: filter, Limit: peek.ScanMax, Brief: true}
+	if r.keepsOrder() {
+		r.order = newGroupOrder(r.take)
+		request = r.order.scan()
+	}
 	for !r.scanned.Done && r.moved < r.want {
-		page, err := r.queue.Scan(ctx, &request)
-		if ctx.Err() != nil {
-			return errInterrupted
-		}
+		chosen, err := r.nextPage(ctx, &request, &r.scanned)
 		if err != nil {
 			return err
 		}
-		r.scanned.Add(page.Progress)
-		if err := r.show(r.moved, r.scanned.Examined); err != nil {
-			return err
+		if r.order != nil {
+			var heldBack []peek.Message
+			chosen, heldBack, err = r.order.divide(chosen)
+			if err != nil {
+				return err
+			}
+			r.heldBack += len(heldBack)
 		}
-		if r.isFIFO() && (page.Incomplete || page.Locked > 0) { // later messages would overtake the unread ones
-			return cli.Incomplete("the redrive has stopped, to keep the order of messages: %w", gapsOf(&r.scanned))
-		}
-		if err := r.moveAll(ctx, page.Messages); err != nil {
+		if err := r.moveAll(ctx, chosen); err != nil {
 			return err
 		}
 	}
@@ -85,7 +92,41 @@ func (r *filteredRedrive) run(ctx context.Context) error {
 	return nil
 }
 
+// nextPage continues a scan, and adds its progress to sum.
+func (r *filteredRedrive) nextPage(ctx context.Context, request *peek.Scan,
+	sum *peek.Progress) ([]peek.Message, error) {
+	page, err := r.queue.Scan(ctx, request)
+	if ctx.Err() != nil {
+		return nil, errInterrupted
+	}
+	if err != nil {
+		return nil, err
+	}
+	sum.Add(page.Progress)
+	if request.Where == nil && !request.Brief { // the command compares these messages itself
+		sum.Locked += countLocked(page.Messages)
+	}
+	if err := r.show(r.moved, sum.Examined); err != nil {
+		return nil, err
+	}
+	if gaps := gapsOf(sum); gaps != nil && r.isFIFO() { // later messages would overtake the unread ones
+		return nil, cli.Incomplete("the redrive has stopped, to keep the order of messages: %w", gaps)
+	}
+	return page.Messages, nil
+}
+
+func countLocked(messages []peek.Message) (locked int) {
+	for i := range messages {
+		if messages[i].Locked {
+			locked++
+		}
+	}
+	return locked
+}
+
 func (r *filteredRedrive) isFIFO() bool { return isFIFO(r.name) }
+
+func (r *filteredRedrive) keepsOrder() bool { return r.isFIFO() && !r.mayOvertake }
 
 func isFIFO(name string) bool { return strings.HasSuffix(name, ".fifo") }
 
@@ -143,6 +184,10 @@ func (r *filteredRedrive) note(m *peek.Message, outcome peek.Outcome, began time
 		if r.isFIFO() {
 			r.stopped[r.take.SequenceOf(m.Group, m.Source)] = true
 		}
+	case peek.Skipped:
+		if r.keepsOrder() {
+			r.stopped[r.take.SequenceOf(m.Group, m.Source)] = true
+		}
 	case peek.Done:
 		r.moved++
 		r.reached[outcome.To] = outcome.Queue != ""
@@ -166,6 +211,11 @@ func (r *filteredRedrive) noteRefusal(reason string) {
 func (r *filteredRedrive) left() (err error) {
 	for _, reason := range slices.Sorted(maps.Keys(r.refused)) {
 		err = errors.Join(err, fmt.Errorf("%s left in %s: %s", cli.Count(r.refused[reason], "message"), r.name, reason))
+	}
+	if r.heldBack > 0 && r.moved < r.want {
+		heldBack := cli.Count(r.heldBack, "message")
+		err = errors.Join(err, cli.Incomplete("%s left in %s to keep the order, because an earlier message of the same "+
+			"message group stays there; add --yes to let the chosen messages overtake", heldBack, r.name))
 	}
 	return err
 }

@@ -211,6 +211,8 @@ func fieldsOf(m *peek.Message) *fields.Message {
 	for _, a := range m.Attributes {
 		if a.Binary == nil {
 			said.Attributes[a.Name] = a.Value
+		} else {
+			said.Binary = append(said.Binary, a.Name)
 		}
 	}
 	return said

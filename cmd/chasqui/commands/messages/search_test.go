@@ -32,7 +32,7 @@ type fakeQueue struct {
 }
 
 func messageAt(seq uint64, id, group string) peek.Message {
-	return peek.Message{ID: id, Group: group, Address: peek.Address{Seq: seq}}
+	return peek.Message{ID: id, Group: group, Address: peek.Address{Seq: seq}, State: string(peek.Visible)}
 }
 
 func (q *fakeQueue) Scan(_ context.Context, request *peek.Scan) (*peek.Page, error) {
@@ -45,6 +45,10 @@ func (q *fakeQueue) Scan(_ context.Context, request *peek.Scan) (*peek.Page, err
 		} else if request.Text != "" {
 			page.Messages = nil
 		}
+		page.Messages = slices.DeleteFunc(page.Messages, func(m peek.Message) bool {
+			isOtherState := request.State != "" && m.State != string(request.State)
+			return isOtherState || (request.Where != nil && !fieldsOf(&m).Meets(*request.Where))
+		})
 		page.Incomplete = q.incomplete
 	case request.Cursor != "":
 		page.Messages = slices.Clone(q.arrivals)
@@ -98,7 +102,7 @@ func TestAMessageIsMissingOnlyAfterACompleteSearch(t *testing.T) {
 
 func redriveOf(t *testing.T, q *fakeQueue, name string) *filteredRedrive {
 	return &filteredRedrive{queue: q, name: name, clock: nodetest.RealHost(t).Clock, want: 1000,
-		show: func(int, int) error { return nil }}
+		take: peek.Take{Action: peek.Move, State: peek.Visible}, show: func(int, int) error { return nil }}
 }
 
 func TestNoMessageOvertakesOneOfItsGroupThatCannotMove(t *testing.T) {
