@@ -13,6 +13,7 @@ import (
 //
 // The format grows by appending optional values to an array, and writes them only if they are needed. So older releases
 // can still read commands that use no new feature. A decoder sees from the array's length which values are present.
+// New fields of Command itself are tagged (codec_tagged.go).
 
 // The versions of the command format. A decoder rejects versions that it does not know, because the journal may hold
 // entries that a later release wrote.
@@ -33,7 +34,7 @@ const (
 // Encode returns the encoded command. The caller owns the bytes. They are an optional request ID, the version, and an
 // array. Below, values after "|" are optional:
 //
-//	[session, seq, low water, queue, partition, settings version, kind, payload | payer | actor]
+//	[session, seq, low water, queue, partition, settings version, kind, payload | payer | actor | tagged fields]
 //
 // The payload depends on the kind:
 //
@@ -79,13 +80,17 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 	} else {
 		w.Uint64(commandVersion)
 	}
-	withActor := c.Actor != Actor{}
+	withTags := commandTags.countSet(c) > 0 // each optional value needs those before it
+	withActor := c.Actor != Actor{} || withTags
 	withPayer := c.Payer != "" || withActor
 	values := commandValues
 	if withPayer {
 		values++
 	}
 	if withActor {
+		values++
+	}
+	if withTags {
 		values++
 	}
 	w.ArrayLen(values)
@@ -104,6 +109,9 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 		w.ArrayLen(2)
 		w.String(c.Actor.Name)
 		w.String(c.Actor.Failure)
+	}
+	if withTags {
+		commandTags.mapOf(c).EncodeTo(w)
 	}
 }
 
@@ -178,6 +186,9 @@ const (
 	sendValues      = 8
 	encryptedValues = 2
 )
+
+// commandValuesMax includes the optional values: the payer, the actor and the tagged fields.
+const commandValuesMax = commandValues + 3
 
 func encodeKeys(w *msgpack.Writer, keys []uint64) {
 	w.ArrayLen(len(keys))
@@ -269,9 +280,9 @@ func DecodeCommand(b []byte) (Command, error) {
 func KindOf(b []byte) Kind {
 	r := msgpack.NewReader(b)
 	decodeRequest(&r)
-	r.Uint64()                    // version
-	r.ArrayLen(commandValues + 2) // the payer and the actor are optional
-	for range 4 {                 // session, seq, low water, queue
+	r.Uint64() // version
+	r.ArrayLen(commandValuesMax)
+	for range 4 { // session, seq, low water, queue
 		r.Uint64()
 	}
 	r.Uint16() // partition
@@ -314,7 +325,7 @@ func (d *Decoder) Decode(b []byte) (*Command, error) {
 	if version < oldestCommandVersion || version > commandVersion {
 		r.Fail("command of version %d, this program reads versions %d to %d", version, oldestCommandVersion, commandVersion)
 	}
-	values := r.ArrayLen(commandValues + 2)
+	values := r.ArrayLen(commandValuesMax)
 	if values < commandValues {
 		r.Fail("command with %d values", values)
 	}
@@ -334,16 +345,24 @@ func (d *Decoder) Decode(b []byte) (*Command, error) {
 		}
 	case commandValues + 2:
 		c.Payer = r.String(NameBytesMax)
-		r.ArrayExactly(2)
-		c.Actor = Actor{Name: r.String(NameBytesMax), Failure: r.String(NameBytesMax)}
+		c.Actor = decodeActor(&r)
 		if c.Actor == (Actor{}) {
 			r.Fail("an empty actor")
 		}
+	case commandValuesMax:
+		c.Payer = r.String(NameBytesMax)
+		c.Actor = decodeActor(&r)
+		commandTags.mapOf(c).DecodeFrom(&r)
 	}
 	if err := r.Finish(); err != nil {
 		return nil, fmt.Errorf("decoding a command: %w", err)
 	}
 	return c, nil
+}
+
+func decodeActor(r *msgpack.Reader) Actor {
+	r.ArrayExactly(2)
+	return Actor{Name: r.String(NameBytesMax), Failure: r.String(NameBytesMax)}
 }
 
 // resized returns a slice of n elements. It reuses the memory of s if that is large enough.

@@ -12,7 +12,7 @@ import (
 // This file encodes a queue's Settings, for commands and snapshots. The format is one flat msgpack array that has grown
 // from release to release. It consists of parts in a fixed order, and a part that is not needed is left out. The array
 // has no tags: each valid combination of parts has a different number of values, so the decoder infers the parts from
-// the array's length.
+// the array's length. New fields belong in the last part, which is a map (codec_tagged.go).
 
 // EncodeTo writes the settings as a KindConfigure does.
 func (s *Settings) EncodeTo(w *msgpack.Writer) { w.Value(s) }
@@ -69,28 +69,38 @@ const (
 	partPlacement
 	partFlow
 	partKept
+	partTagged
 )
 
 // settingsParts has the number of values in each part. Version 1 of the format had only partFirst, without its last
 // value.
 var settingsParts = [...]int{
 	partFirst: 5, partRedrive: 4, partDelay: 1, partNames: 3, partLog: 4, partPlacement: 3, partFlow: flowValues,
-	partKept: 1,
+	partKept: 1, partTagged: 1,
 }
 
 // settingsValuesMax is the number of values if all parts are present.
-const settingsValuesMax = 27
+const settingsValuesMax = 28
 
 // partSet says for each part whether it is present.
 type partSet = [len(settingsParts)]bool
 
-var allParts = partSet{true, true, true, true, true, true, true, true}
+// partsThrough returns the set of all parts from the first to the given one.
+func partsThrough(last int) (has partSet) {
+	for part := range last + 1 {
+		has[part] = true
+	}
+	return has
+}
 
 // parts returns the parts that are needed to encode the settings. If the settings have a name, all parts before
-// partNames are present too. With partKept, all parts are.
+// partNames are present too. So are all parts before partKept and before partTagged.
 func (s *Settings) parts() partSet {
+	if settingsTags.countSet(s) > 0 {
+		return partsThrough(partTagged)
+	}
 	if s.KeepDeletedMs != 0 {
-		return allParts
+		return partsThrough(partKept)
 	}
 	named := s.Name != ""
 	return partSet{
@@ -133,8 +143,11 @@ func partsOf(values int) (has partSet, ok bool) {
 // validParts reports whether settings can have this combination of parts. Settings with a name have all parts before
 // partNames. Settings without a name come from an older release, and have no part after partNames.
 func validParts(has partSet) bool {
+	if has[partTagged] {
+		return has == partsThrough(partTagged)
+	}
 	if has[partKept] {
-		return has == allParts
+		return has == partsThrough(partKept)
 	}
 	if has[partNames] {
 		return has[partRedrive] && has[partDelay]
@@ -204,6 +217,9 @@ func (s *Settings) Fields(f *msgpack.Fields) {
 	}
 	if has[partKept] {
 		f.Int64(&s.KeepDeletedMs)
+	}
+	if has[partTagged] {
+		f.Coded(settingsTags.mapOf(s))
 	}
 
 	// Reject a part that the encoder would have left out, so that equal settings always have equal bytes.

@@ -98,6 +98,7 @@
 //	codec_command.go      commands
 //	codec_payload.go      the payloads of the rarer commands
 //	codec_settings.go     settings
+//	codec_tagged.go       the tagged fields at the end of commands and settings
 //	codec_result.go       results
 //	snapshot.go           taking and writing a snapshot
 //	snapshot_restore.go   reading a snapshot

@@ -27,7 +27,7 @@ func (p *partition) executeRemove(c *Command) *Result {
 	case !ok || m.receives == 0 || m.isMoving():
 		result.Codes[0] = NotInFlight
 	case !c.Remove.DeadLetter:
-		p.deleteResident(m, c.Actor.Name)
+		p.deleteResident(m, c)
 	case p.settings.Redrive.MaxReceives == 0:
 		result.Codes[0] = BadCommand
 	default:

@@ -91,7 +91,7 @@ func (s *Scanner) Locate(take *Take, readRecords RecordReader) error {
 	query := &ScanQuery{Limit: TakeMax, Follow: true, NoBodies: take.Action == TakeDelete}
 	if take.States == OnlyDeleted {
 		query.States = OnlyDeleted
-	} else if s.p != nil && s.p.keepsDeleted() {
+	} else if s.p != nil && s.p.keepsEveryDelete() {
 		query.NoBodies = false
 	}
 	for i := range take.Messages {
@@ -186,11 +186,11 @@ func (p *partition) executeTake(c *Command) *Result {
 		switch {
 		case found[i].isOnlyInLog():
 			logOffsets = append(logOffsets, int64(chosen.Seq&^notLoadedBit))
-			p.keep(found[i].deleted(p.clockMs, c.Actor.Name, false))
+			p.deleteSpilled(found[i].message, c)
 		case take.Action == TakeDelete && found[i].list != nil:
-			p.keep(found[i].deleted(p.clockMs, c.Actor.Name, false)) // or releases its body, if the queue keeps nothing
+			p.deleteSpilled(found[i].message, c)
 		case take.Action == TakeDelete:
-			p.deleteResident(found[i].message, c.Actor.Name)
+			p.deleteResident(found[i].message, c)
 		case take.Action == TakeDeadLetter:
 			found[i].trail = p.trailAfterFailure(&found[i].message, c.Actor.Failure)
 			result.MovesStarted = append(result.MovesStarted, p.deadLetterNow(found[i].message)...)

@@ -118,6 +118,8 @@ func (k *keptList) segmentAt(offset int64) (found segment, ok bool) {
 
 func (p *partition) keepsDeleted() bool { return p.settings.KeepDeletedMs > 0 }
 
+func (p *partition) keepsEveryDelete() bool { return p.keepsDeleted() && !p.settings.KeepFailuresOnly }
+
 // keptHorizonAt returns the time of the latest delete whose message is no longer kept at nowMs.
 func (p *partition) keptHorizonAt(nowMs int64) int64 {
 	horizonMs := p.gap.horizonMs(p.settings.KeepDeletedMs, nowMs)
@@ -134,21 +136,35 @@ func (p *partition) ensureKept() *keptList {
 	return p.kept
 }
 
-// deleteResident removes a resident message for the user named by, and keeps it if the queue does so. A schedule is not
-// kept, because it is no part of the backlog.
-func (p *partition) deleteResident(m message, by string) {
-	if !p.keepsDeleted() || p.isRecurring(m.seq) {
+// deleteResident removes a resident message for command c, and keeps it if the queue does so. A schedule is not kept,
+// because it is no part of the backlog.
+func (p *partition) deleteResident(m message, c *Command) {
+	isKept := p.keepsEveryDelete() || (p.keepsDeleted() && c.Failed)
+	if !isKept || p.isRecurring(m.seq) {
 		p.remove(m)
 		return
 	}
-	p.keep(m.deleted(p.clockMs, by, false))
+	kept := m
+	if c.Failed {
+		kept.trail = p.trailAfterFailure(&m, c.Actor.Failure)
+	}
+	p.keep(kept.deleted(p.clockMs, c.Actor.Name, false))
 	p.removeResident(m)
+}
+
+// deleteSpilled keeps a message that the take c has removed from a segment, or else releases its body.
+func (p *partition) deleteSpilled(m message, c *Command) {
+	if !p.keepsEveryDelete() {
+		p.releaseBody(&m)
+		return
+	}
+	p.keep(m.deleted(p.clockMs, c.Actor.Name, false))
 }
 
 // removeDelivered removes m, which a queue that delivers at most once has just delivered. received is its state after
 // that receive, which counts as its delete.
 func (p *partition) removeDelivered(m, received message) {
-	if p.keepsDeleted() {
+	if p.keepsEveryDelete() {
 		p.keep(received.deleted(p.clockMs, received.trail.Value().Consumer.Name, false))
 	}
 	p.remove(m) // such a queue evicts no bodies, so there is no reference to hand over

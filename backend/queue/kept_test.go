@@ -391,6 +391,34 @@ func TestAQueueThatDeliversAtMostOnceKeepsWhatItHasDelivered(t *testing.T) {
 	require.Equal(t, "reader", r.kept()[0].Trail.Deletion.By)
 }
 
+func TestAQueueCanKeepOnlyItsFailures(t *testing.T) {
+	r := newKeptRun(t, func(s *Settings) { s.KeepFailuresOnly = true })
+	for range 5 {
+		r.send("", 0)
+	}
+	r.apply(Command{Kind: KindEvict, Evict: &Evict{MaxMessages: 5}})
+	received := r.receive(2)
+	r.delete(received[0])
+	r.apply(Command{Kind: KindDelete, Deletes: []Handle{received[1].Handle()}, Failed: true,
+		Actor: Actor{Failure: "status 404"}})
+	r.apply(Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}})
+	r.apply(r.locate(TakeDelete, 0, r.scan(ScanQuery{Limit: ScanMax})[:2]))
+	r.apply(Command{Kind: KindPurge})
+	r.restart()
+	require.Equal(t, []uint64{2}, numbersOf(r.kept()))
+	require.Equal(t, "status 404", r.kept()[0].Trail.Consumer.Failure)
+
+	r.apply(r.locate(TakeMove, OnlyDeleted, r.kept()))
+	r.finishMoves(true)
+	require.Equal(t, []uint64{2}, numbersOf(r.kept()), "after a cancelled replay")
+	r.apply(r.locate(TakeMove, OnlyDeleted, r.kept()))
+	r.finishMoves(false)
+	require.Len(t, r.consume(), 1)
+	require.Empty(t, r.kept())
+	r.store()
+	require.Empty(t, r.disk, "segments outlive their messages")
+}
+
 func TestKeptMessagesAreErased(t *testing.T) {
 	newRun := func() *keptRun {
 		r := newKeptRun(t, func(*Settings) {})
