@@ -33,8 +33,20 @@ type Shortage struct {
 	Full []FullQueue
 	// Disk is nil while the host has enough disk space and no partition is migrating to it.
 	Disk *DiskShortage
-	// EraseKeptUntilMs is 0 unless the host needs the space of the kept messages that were deleted up to this time.
+	// EraseKeptUntilMs is 0 unless the host needs the space of the kept messages that were deleted up to this time. From
+	// feature.ErasedBytes on, Kept replaces it.
 	EraseKeptUntilMs int64
+	Kept             KeptRequests
+}
+
+// KeptRequests says what a host needs from the deleted messages that its slots keep. Recent is for the space that it
+// has now. Lasting leaves out a loss of disk space that may still be repaired (backend/budget/kept.go).
+type KeptRequests struct{ Recent, Lasting KeptRequest }
+
+// KeptRequest asks to erase kept messages up to a cut, and to reject replays. The zero value asks for nothing.
+type KeptRequest struct {
+	Erase        queue.KeptCut
+	PauseReplays bool
 }
 
 // DiskShortage describes a disk that is filling up, or to which a partition is migrating.
@@ -68,7 +80,8 @@ func (s *Shortage) Send(ctx context.Context, client *rpc.Client, address string)
 
 // Fields implements msgpack.Record.
 func (s *Shortage) Fields(f *msgpack.Fields) {
-	optional := f.Begin(4, s.Disk != nil, s.EraseKeptUntilMs != 0) // how many follow the four fixed fields
+	// optional is how many fields follow the four fixed ones.
+	optional := f.Begin(4, s.Disk != nil, s.EraseKeptUntilMs != 0, s.Kept != KeptRequests{})
 	f.String(&s.Host, queue.NameBytesMax)
 	f.Int64(&s.Limit)
 	f.Int64(&s.Used)
@@ -83,6 +96,18 @@ func (s *Shortage) Fields(f *msgpack.Fields) {
 	if optional > 1 {
 		f.Int64(&s.EraseKeptUntilMs)
 	}
+	if optional > 2 {
+		f.Begin(2)
+		f.Record(&s.Kept.Recent)
+		f.Record(&s.Kept.Lasting)
+	}
+}
+
+// Fields implements msgpack.Record.
+func (r *KeptRequest) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Record(&r.Erase)
+	f.Bool(&r.PauseReplays)
 }
 
 // Fields implements msgpack.Record.

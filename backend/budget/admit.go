@@ -122,7 +122,7 @@ func (p *Plan) HasSpare() bool {
 			return false
 		}
 	}
-	return !p.Short() && p.facts.Stored < p.facts.Headroom
+	return !p.Short() && p.facts.Stored < p.facts.freeDisk()
 }
 
 // Admit returns why a command of the given kind must not add bytes to a queue, or "" if it may.

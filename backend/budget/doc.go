@@ -44,7 +44,7 @@
 //	keep.go        may a partition keep or reload messages (Plan.Keep, Plan.MaySearch, Turns.MayReload)?
 //	host.go        what do the replicas of this host hold?
 //	arrivals.go    how much may be on its way (Host.Arrive), or migrate here (Host.Reserve)?
-//	kept.go        when must the deleted messages that queues keep be erased (Plan.EraseKeptUntil)?
+//	kept.go        when must the deleted messages that queues keep be erased (KeptPolicy)?
 //	overdraft.go   how much may a topic store in full queues (Overdraft)?
 //
 // Limits that do not depend on a host's free space are in other packages: the caps and rates that operators set, and

@@ -37,7 +37,10 @@ type Host struct {
 	sources  map[*Source]struct{}
 	peers    map[string]Report
 	headroom int64 // the latest measurement of the disk; see Facts.Headroom
+	margin   int64 // from the same measurement; see Facts.Margin
 	stored   int64 // the bytes that all sources have on disk
+	kept     int64 // the part of stored that is deleted messages
+	unswept  int64 // see Facts.Unswept
 	waiting  int64 // the memory of the waiting messages of all sources
 	measured int64 // the value of stored when the disk was last measured
 	drift    int64 // by how many bytes the sources have changed since the plan was made
@@ -103,9 +106,12 @@ func (h *Host) Plan() *Plan {
 			Load:      Load{Limit: h.ownLimit, Used: h.Used()},
 			Unwritten: h.Unwritten(),
 			table:     h.table,
-			Stored:    h.stored,
+			Stored:    h.stored - h.kept,
+			Kept:      h.kept,
+			Unswept:   h.unswept,
 			Replicas:  len(h.sources),
 			Headroom:  max(0, h.headroom-growth),
+			Margin:    h.margin,
 			Peers:     h.peers,
 		}))
 	}
@@ -121,11 +127,12 @@ func (h *Host) SetPeers(peers map[string]Report) {
 	h.plan.Store(nil)
 }
 
-// SetHeadroom records a new measurement of the host's disk; see Facts.Headroom.
-func (h *Host) SetHeadroom(bytes int64) {
+// SetHeadroom records a new measurement of the host's disk; see Facts.Headroom and Facts.Margin.
+func (h *Host) SetHeadroom(bytes, margin int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.headroom = bytes
+	h.margin = margin
 	h.measured = h.stored
 	h.plan.Store(nil)
 }
@@ -137,7 +144,7 @@ func (h *Host) Refresh() {
 	h.plan.Store(nil)
 }
 
-// Stored returns the disk space of all queues.
+// Stored returns the disk space of all queues, including their kept messages.
 func (h *Host) Stored() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -174,6 +181,7 @@ func (l Load) thresholds() [7]bool {
 type Source struct {
 	host         *Host
 	used, stored int64
+	unswept      int64
 	unwritten    int64
 	waiting      int64
 	holdings     map[queue.PartitionID]reported
@@ -184,18 +192,19 @@ type Source struct {
 type reported struct {
 	log                    uint64
 	memory, stored, window int64
+	kept                   int64
 	deleted, locked        bool
 	hasName                bool
 }
 
 func reportedOf(h *queue.Holding) reported {
-	return reported{log: h.Log, memory: h.Memory, stored: h.Stored, window: h.Window, deleted: h.Deleted,
+	return reported{log: h.Log, memory: h.Memory, stored: h.Stored, kept: h.Kept, window: h.Window, deleted: h.Deleted,
 		locked: h.Locked, hasName: h.Name != ""}
 }
 
 // holding returns the Holding of partition id, without its account and name.
 func (r reported) holding(id queue.PartitionID) *queue.Holding {
-	return &queue.Holding{Queue: id.Queue, Log: r.log, Memory: r.memory, Stored: r.stored, Window: r.window,
+	return &queue.Holding{Queue: id.Queue, Log: r.log, Memory: r.memory, Stored: r.stored, Kept: r.kept, Window: r.window,
 		Deleted: r.deleted, Locked: r.locked}
 }
 
@@ -262,17 +271,41 @@ func (s *Source) setHolding(id queue.PartitionID, after *queue.Holding) {
 		before = known.holding(id)
 	}
 	s.host.table.replace(before, after)
-	var storedChange int64
+	var storedChange, keptChange int64
 	if before != nil {
-		storedChange -= before.Stored
+		storedChange -= before.Stored + before.Kept
+		keptChange -= before.Kept
 		delete(s.holdings, id)
 	}
 	if after != nil {
-		storedChange += after.Stored
+		storedChange += after.Stored + after.Kept
+		keptChange += after.Kept
 		s.holdings[id] = reportedOf(after)
 	}
 	s.stored += storedChange
 	s.host.stored += storedChange
+	s.host.kept += keptChange
+	s.addUnswept(max(0, -keptChange))
+}
+
+// addUnswept changes the source's part of Facts.Unswept. The caller holds Host.mu.
+func (s *Source) addUnswept(bytes int64) {
+	s.unswept += bytes
+	s.host.unswept += bytes
+}
+
+// BeginSweep is called before the replica frees the disk space of its obsolete segments. The replica calls swept once
+// it has done that.
+func (s *Source) BeginSweep() (swept func()) {
+	h := s.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	bytes := s.unswept
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		s.addUnswept(-min(bytes, s.unswept))
+	}
 }
 
 // ReportWaiting reports how much memory the source could free by moving waiting messages to disk, and returns how much
@@ -318,6 +351,7 @@ func (s *Source) Close() {
 	for id := range s.holdings {
 		s.setHolding(id, nil)
 	}
+	s.addUnswept(-s.unswept)
 	s.used = 0
 	s.waiting = 0
 	s.unwritten = 0

@@ -43,15 +43,22 @@ type Facts struct {
 	Unwritten int64
 	// table has the sizes of the queues of all replicas on the host.
 	table *table
-	// Stored is the sum of their bytes on disk.
-	Stored int64
+	// Stored is the sum of their bytes on disk, without the deleted messages that they keep. Kept is the size of those.
+	Stored, Kept int64
+	// Unswept is the size of the messages that are no longer kept, but whose disk space has not been freed yet.
+	Unswept int64
 	// Replicas is the number of replicas on the host.
 	Replicas int
 	// Headroom is how many more bytes of messages fit on the disk before it counts as low on space.
 	Headroom int64
+	// Margin is how many further bytes fit until the disk counts as full.
+	Margin int64
 	// Peers has the reports of the hosts that share a slot with this host, by host ID.
 	Peers map[string]Report
 }
+
+// freeDisk returns the disk space for new messages. It includes that of kept messages, which make way (kept.go).
+func (f *Facts) freeDisk() int64 { return min(f.Headroom+f.Kept+f.Unswept, Unlimited) }
 
 // Report is what a host tells its peers about its shortages. Leaders need that: a follower must apply everything that
 // its leader accepts, and only the leader can decide to spill messages to disk.
@@ -119,7 +126,7 @@ func Decide(f Facts) *Plan {
 	// Windows do not count against sends. Otherwise a FIFO queue's search for a free group would get sends rejected.
 	p.add = divideMemory(adding, outsideWindow, p.windows)
 
-	diskPool := max(DiskBytesMin, adding.pool(min(f.Headroom, Unlimited)))
+	diskPool := max(DiskBytesMin, adding.pool(f.freeDisk()))
 	if f.Stored > diskPool/2 { // otherwise all queues would fit even if they doubled
 		p.disk = divide(OnDisk, diskPool)
 	}

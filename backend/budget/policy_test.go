@@ -236,7 +236,7 @@ func TestMigrationsLeaveRoomForSmallQueues(t *testing.T) {
 		m, now := drawModel(t), time.Now()
 		h, backlog := New(0), m.disk/100*rapid.Int64Range(55, 300).Draw(t, "percent")
 		m.queues[1].Stored = m.disk / 20
-		h.SetHeadroom(m.disk - m.queues[1].Stored)
+		h.SetHeadroom(m.disk-m.queues[1].Stored, 0)
 		partitions := rapid.Int64Range(4, 32).Draw(t, "partitions")
 		for i := range uint64(partitions) {
 			if h.Reserve(queue.PartitionID{Queue: i}, Size{Disk: backlog / partitions}, nil, nil, now) == "" {

@@ -31,6 +31,8 @@ const (
 	// keptSpanDivisor limits the time span of a segment to this fraction of KeepDeletedMs. Only whole segments are erased,
 	// so that bounds how long the bytes of an expired message stay on disk.
 	keptSpanDivisor = 8
+	// anyOffset is higher than all offsets.
+	anyOffset = math.MaxInt64
 	// reopenBytesMax is the size up to which the last segment is reopened for further messages; see reopenKept.
 	reopenBytesMax = 32 << 10
 )
@@ -42,6 +44,9 @@ type keptList struct {
 	closedEnd int64
 	// erasedUntilMs is the latest delete whose message was erased for lack of space, or 0.
 	erasedUntilMs int64
+	// replayedMs is when messages were last replayed, or 0. It is only a hint for the host's budget, and is not in
+	// snapshots.
+	replayedMs int64
 }
 
 // purgeDetails belongs to a segment that a purge has handed over. Its records were written before, so they have no
@@ -280,21 +285,21 @@ func (p *partition) expireKept() {
 	switch {
 	case p.kept == nil:
 	case !p.keepsDeleted():
-		p.eraseKept(math.MaxInt64)
+		p.eraseKept(math.MaxInt64, anyOffset)
 		p.kept = nil
 	default:
 		p.kept.horizonMs = p.keptHorizonAt(p.clockMs)
-		p.eraseKept(p.kept.horizonMs)
+		p.eraseKept(p.kept.horizonMs, anyOffset)
 	}
 }
 
-// eraseKept erases segments from the front while all their messages were deleted at or before untilMs. It returns the
-// time of the latest of these deletes, or 0.
-func (p *partition) eraseKept(untilMs int64) (latestMs int64) {
+// eraseKept erases segments from the front while all their messages were deleted at or before untilMs, and while they
+// begin at or before lastOffset. It returns the time of the latest of these deletes, or 0.
+func (p *partition) eraseKept(untilMs, lastOffset int64) (latestMs int64) {
 	k := p.kept
 	for k.list() != nil {
 		first := k.first()
-		if first.newestMs > untilMs {
+		if first.newestMs > untilMs || k.offsetOf(&first) > lastOffset {
 			break
 		}
 		if first.isActive() { // its offsets must not be used again

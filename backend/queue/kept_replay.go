@@ -75,6 +75,7 @@ func (p *partition) removeKept(chosen *Chosen, m *message) {
 // startReplay makes a kept message resident under a new sequence number, and begins its move. It keeps its Deletion
 // until the move ends, so that a cancelled move can keep it again.
 func (p *partition) startReplay(kept *message, chosen *Chosen) StartedMove {
+	p.kept.replayedMs = p.clockMs
 	c := *kept.content
 	c.fromLog = nil
 	c.history = &history{sentMs: kept.reportedSentMs()}

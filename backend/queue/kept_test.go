@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 const testKeepMs = 80_000
@@ -121,7 +123,8 @@ func (r *keptRun) restart() {
 	restored.SegmentsOnDisk = true
 	require.NoError(r.t, restored.Restore(&encoded))
 	require.Equal(r.t, r.state.Digest(), restored.Digest())
-	require.Equal(r.t, r.state.KeptUse(), restored.KeptUse())
+	require.Equal(r.t, r.state.KeptUse().Memory, restored.KeptUse().Memory)
+	require.Equal(r.t, r.state.partitions[sourceID].keptDiskBytes(), restored.partitions[sourceID].keptDiskBytes())
 	r.state = restored
 }
 
@@ -419,6 +422,75 @@ func TestAQueueCanKeepOnlyItsFailures(t *testing.T) {
 	require.Empty(t, r.disk, "segments outlive their messages")
 }
 
+// eraseUpTo does what a leader does for a host that is short of space.
+func (r *keptRun) eraseUpTo(cut KeptCut) {
+	for _, c := range r.state.PlanErasures(cut) {
+		r.apply(c)
+	}
+}
+
+func TestOnlyTheNeededBytesOfAPurgeAreErased(t *testing.T) {
+	const messages, perSegment = 100, 5
+	purge := func(evictsBodies bool) *keptRun {
+		r := newKeptRun(t, func(*Settings) {})
+		for range messages / perSegment {
+			for range perSegment {
+				r.send("", 0)
+			}
+			if evictsBodies {
+				r.apply(Command{Kind: KindEvict, Evict: &Evict{MaxMessages: perSegment}})
+			}
+			r.apply(Command{Kind: KindSpill, Spill: &Spill{MaxMessages: perSegment}})
+		}
+		r.apply(Command{Kind: KindPurge})
+		return r
+	}
+	for _, evictsBodies := range []bool{false, true} {
+		r := purge(evictsBodies)
+		before := r.state.holdingOf(r.state.partitions[sourceID])
+		require.Zero(t, before.Stored)
+		require.Greater(t, before.Kept, int64(messages*len(keptBody(1))))
+
+		needed := KeptSize{Disk: before.Kept / 4}
+		cut := CutToFree(r.state.OldestKept(needed), needed)
+		for range 2 { // a repeated request erases nothing more
+			r.eraseUpTo(cut)
+			require.InDelta(t, messages*3/4, len(r.kept()), perSegment)
+			require.LessOrEqual(t, r.state.partitions[sourceID].keptDiskBytes(), before.Kept-needed.Disk)
+			r.restart()
+		}
+		require.Contains(t, numbersOf(r.kept()), uint64(messages))
+	}
+
+	r := purge(false)
+	r.state.SetLevel(feature.ErasedBytes - 1)
+	cut := CutToFree(r.state.OldestKept(KeptSize{Disk: 1}), KeptSize{Disk: 1})
+	require.Equal(t, &Erase{ForSpaceUntilMs: r.nowMs}, r.state.PlanErasures(cut)[0].Erase, "as the last release writes it")
+}
+
+func TestACutDividesThePartitionsThatWerePurgedTogether(t *testing.T) {
+	const nowMs = 1_000_000
+	state := NewState()
+	apply := func(c Command) {
+		c.SettingsVersion = 1
+		require.Equal(t, OK, state.ApplyCommand(nowMs, &c).Code)
+	}
+	settings := &Settings{Version: 1, Name: "q", RetentionMs: RetentionMsMax, KeepDeletedMs: testKeepMs}
+	for number := range uint64(3) {
+		id := PartitionID{Queue: number + 1}
+		apply(Command{Partition: id, Kind: KindConfigure, Settings: settings})
+		apply(Command{Partition: id, Kind: KindSend, Sends: []Send{{Body: make([]byte, 1000)}}})
+		apply(Command{Partition: id, Kind: KindPurge})
+	}
+	needed := KeptSize{Disk: 1500}
+	for _, c := range state.PlanErasures(CutToFree(state.OldestKept(needed), needed)) {
+		apply(c)
+	}
+	left := state.OldestKept(KeptSize{Disk: 1 << 20})
+	require.Len(t, left, 1)
+	require.Equal(t, PartitionID{Queue: 3}, left[0].Cut.Partition)
+}
+
 func TestKeptMessagesAreErased(t *testing.T) {
 	newRun := func() *keptRun {
 		r := newKeptRun(t, func(*Settings) {})
@@ -431,10 +503,9 @@ func TestKeptMessagesAreErased(t *testing.T) {
 	}
 	t.Run("the oldest first, for lack of space", func(t *testing.T) {
 		r := newRun()
-		firstMs := r.state.KeptUse().FirstMs
-		require.Empty(t, r.state.KeptUntil(firstMs-1))
-		require.Equal(t, []PartitionID{sourceID}, r.state.KeptUntil(firstMs))
-		r.apply(Command{Kind: KindErase, Erase: &Erase{ForSpaceUntilMs: firstMs}})
+		firstMs := r.kept()[0].Trail.Deletion.AtMs
+		require.Empty(t, r.state.PlanErasures(KeptCutAfter(firstMs-1)))
+		r.eraseUpTo(KeptCutAfter(firstMs))
 		r.restart()
 		require.Equal(t, []uint64{2, 3}, numbersOf(r.kept()))
 		page, err := r.state.Scanner(sourceID, r.nowMs).Page(&ScanQuery{Limit: 1, States: OnlyDeleted}, r.read)

@@ -38,8 +38,9 @@ type segmentList struct {
 	// hasShortDelays is for the list of delayed messages. It is true if the list may have messages with ordinary delays,
 	// which can expire, and not only messages with long delays.
 	hasShortDelays bool
-	// isKept is true if the list has deleted messages (kept.go).
-	isKept bool
+	// isKept is true if the list has deleted messages (kept.go). pinnedBytes is then the size of their evicted bodies.
+	isKept      bool
+	pinnedBytes int64
 	// divided counts the segments that have a division (split_divide.go). lastDivided is the position of the one that the
 	// leader has divided last. It is only a hint, and differs between replicas.
 	divided     int
@@ -74,6 +75,9 @@ func (l *segmentList) updateTotals(seg *segment, sign int) {
 	l.bytes += int64(sign) * seg.bytes
 	l.recordBytes += int64(sign * seg.size)
 	l.recordBytesInMemory += int64(sign * len(seg.records))
+	if l.isKept {
+		l.pinnedBytes += int64(sign) * seg.pinnedBytes()
+	}
 	// All body segments (spill_evict.go) share one segmentDetails, so their details cost nothing.
 	if d := seg.details; d != nil && !d.isBodySegment {
 		pinBytes := int64(len(d.pins)) * pinCost.memory // a pin counts seg's references to one body segment

@@ -13,6 +13,8 @@ type Holding struct {
 	Deleted bool
 	// Memory is the partition's part of Totals.Memory. Stored estimates how many bytes its messages take on disk.
 	Memory, Stored int64
+	// Kept does the same for the deleted messages that it keeps, which are not part of Stored.
+	Kept int64
 	// Window is the part of Memory that a FIFO partition needs to search for an unlocked message group; see
 	// State.WindowMemory.
 	Window int64
@@ -47,6 +49,7 @@ func (s *State) holdingOf(p *partition) Holding {
 	for _, l := range lists {
 		stored += l.recordBytes
 	}
+	kept := p.keptDiskBytes()
 
 	window := p.windowMemory()
 	lockedMessages := 0
@@ -55,7 +58,8 @@ func (s *State) holdingOf(p *partition) Holding {
 	}
 	return Holding{
 		Queue: p.id.Queue, Log: p.settings.Log.Queue, Account: p.settings.Account, Name: p.settings.Name,
-		Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored, Window: window, Locked: lockedMessages > 0,
+		Deleted: p.softDeleted(), Memory: totals.Memory, Stored: stored - kept, Kept: kept, Window: window,
+		Locked: lockedMessages > 0,
 	}
 }
 

@@ -62,7 +62,7 @@ func (s *Server) execute(call *rpc.Call) {
 		return
 	}
 	if request.Kind == queue.KindTake { // adds no messages, and is not rate limited
-		take(call, target, &request)
+		s.take(call, target, &request)
 		return
 	}
 	// A retry must reach the log. It skips the shortcut for empty receives, and the checks for caps and space.

@@ -79,6 +79,7 @@ func newUnplacedWorld(t *testing.T, host node.Host, id string, addresses map[str
 	groups := replication.NewGroups(host, rpcServer, rpcClient, journal, "snapshots", resolve)
 	limits := DefaultConfig()
 	limits.MaxStateBytes = stateBytes
+	limits.Backlog.FileBytes = segmentBytes // as in cmd/chasqui
 	limits.Replication.HostID, limits.Replication.HeartbeatTimeout = id, 50*time.Millisecond
 	server := New(host, rpcServer, groups, limits)
 	server.ObserveLevel(level.Newest)

@@ -130,7 +130,6 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	s.caps = caps.New(host, s.measureStored, s.measureChanges)
 	s.shortages.byHost = map[string]peerReport{}
 	s.tasks.Go("tell of shortages", s.reportShortages)
-	s.tasks.Go("erase kept messages", s.eraseKept)
 
 	s.registerHandlers(server)
 
@@ -140,7 +139,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	// The journal's warnings about disk space name the largest queues.
 	replicas.SetSpaceDetails(func() string { return s.describeLargestQueues(budget.OnDisk) })
 	// The journal tells the budget how much disk space there is for messages.
-	replicas.WatchSpace(func(space replication.Space) { s.budget.SetHeadroom(space.Headroom) })
+	replicas.WatchSpace(func(space replication.Space) { s.budget.SetHeadroom(space.Headroom, space.Needed) })
 	s.registerLeaderless(server)
 	return s
 }

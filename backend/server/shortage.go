@@ -26,42 +26,53 @@ const (
 	shortageKeep = 3 * time.Second
 )
 
-// shortages has the latest reports of the peers.
+// shortages has the latest reports of the peers, and this host's own requests about kept messages.
 type shortages struct {
-	mu     sync.Mutex // guards byHost
-	byHost map[string]peerReport
+	mu      sync.Mutex // guards the fields below
+	byHost  map[string]peerReport
+	ownKept backend.KeptRequests
 }
 
 type peerReport struct {
 	budget.Report
-	at               time.Time
-	eraseKeptUntilMs int64
+	at   time.Time
+	kept backend.KeptRequests
 }
 
-// keptToErase returns the requests of peers to erase kept messages, ordered by host.
-func (all *shortages) keptToErase() (requests []keptRequest) {
+func (all *shortages) setOwnKept(requests backend.KeptRequests) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	for _, host := range slices.Sorted(maps.Keys(all.byHost)) {
-		if untilMs := all.byHost[host].eraseKeptUntilMs; untilMs != 0 {
-			requests = append(requests, keptRequest{host: host, untilMs: untilMs})
-		}
+	all.ownKept = requests
+}
+
+// keptRequests returns a new map with the requests of all hosts that have some. self is the ID of this host.
+func (all *shortages) keptRequests(self string) map[string]backend.KeptRequests {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	byHost := map[string]backend.KeptRequests{self: all.ownKept}
+	for host, report := range all.byHost {
+		byHost[host] = report.kept
 	}
-	return requests
+	maps.DeleteFunc(byHost, func(_ string, r backend.KeptRequests) bool { return r == backend.KeptRequests{} })
+	return byHost
 }
 
 // reportShortages reports this host's shortage periodically until ctx ends. After a shortage, it sends one empty
-// report.
+// report. In the same rhythm, it erases the kept messages whose space a host needs (kept.go).
 func (s *Server) reportShortages(ctx context.Context) {
 	client, addressOf := s.replicas.Peers()
 	wasShort := false // at the time of the previous report
+	var keptPolicy budget.KeptPolicy
 	for node.Wait(ctx, s.host.Clock, node.UntilAligned(s.host.Clock, shortageInterval)) == nil {
 		s.updatePeerReports(nil) // expires the old reports of peers
 		report := s.budget.Plan().Report(backend.ShortageQueuesMax)
 		s.warnOfDiskShares(&report)
 		shortage := s.shortageOf(&report)
-		shortage.EraseKeptUntilMs = s.eraseKeptUntil()
-		isShort := shortage.IsShortOfMemory() || shortage.Disk != nil || shortage.EraseKeptUntilMs != 0
+		kept := s.decideAboutKept(&keptPolicy)
+		s.addKeptRequests(shortage, kept)
+		s.shortages.setOwnKept(kept)
+		s.eraseKept()
+		isShort := shortage.IsShortOfMemory() || shortage.Disk != nil || kept != backend.KeptRequests{}
 		if !isShort && !wasShort {
 			continue
 		}
@@ -145,7 +156,7 @@ func (s *Server) updatePeerReports(report *backend.Shortage) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if report != nil {
-		all.byHost[report.Host] = peerReport{Report: reportOf(report), at: now, eraseKeptUntilMs: report.EraseKeptUntilMs}
+		all.byHost[report.Host] = peerReport{Report: reportOf(report), at: now, kept: keptRequestsIn(report)}
 	}
 	maps.DeleteFunc(all.byHost, func(_ string, h peerReport) bool { return now.Sub(h.at) > shortageKeep })
 	peers := map[string]budget.Report{}

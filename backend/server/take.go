@@ -13,13 +13,18 @@ import (
 // background, so the functions here do not block.
 
 // take executes a command of KindTake, and replies.
-func take(call *rpc.Call, target *slot.Slot, request *backend.Execute) {
+func (s *Server) take(call *rpc.Call, target *slot.Slot, request *backend.Execute) {
 	c, err := request.Decode()
 	if err == nil {
 		err = c.Check()
 	}
 	if err != nil {
 		call.Fail(badRequest(err))
+		return
+	}
+	isReplay := c.Take.States == queue.OnlyDeleted && c.Take.Action == queue.TakeMove
+	if isReplay && !request.Retry && s.pausesReplays(target) { // the first attempt of a retry may have been executed
+		call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: replayPaused})
 		return
 	}
 	target.Take(call.Context(), c, func(result *queue.Result, err error) {

@@ -2,6 +2,7 @@ package slot
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"chasqui/backend/queue"
@@ -10,31 +11,39 @@ import (
 // A queue may keep its deleted messages (backend/queue/kept.go). When a host runs short of space, the leader of each of
 // its slots erases the oldest of them (backend/server/kept.go).
 
-// KeptUse measures the slot's kept messages.
+// KeptUse describes the slot's kept messages.
 func (s *Slot) KeptUse() queue.KeptUse {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state.KeptUse()
 }
 
-// EraseKept erases the segments of kept messages that were deleted up to untilMs, if this host leads the slot. It
-// returns the partitions in which it has tried that.
-func (s *Slot) EraseKept(ctx context.Context, untilMs int64) ([]queue.PartitionID, error) {
-	if !s.replica.IsLeader() {
-		return nil, nil
-	}
+// OldestKept returns as many of the oldest segments of kept messages as free the given space.
+func (s *Slot) OldestKept(needed queue.KeptSize) []queue.KeptSegment {
 	s.mu.Lock()
-	ids := s.state.KeptUntil(untilMs)
-	s.mu.Unlock()
-	erase := &queue.Erase{ForSpaceUntilMs: untilMs}
-	for round := range slices.Chunk(ids, expiriesPerRound) {
-		commands := make([]queue.Command, len(round))
-		for i, id := range round {
-			commands[i] = queue.Command{Partition: id, Kind: queue.KindErase, Erase: erase}
-		}
-		if _, err := s.proposeAll(ctx, commands); err != nil {
-			return ids, err
-		}
+	defer s.mu.Unlock()
+	return s.state.OldestKept(needed)
+}
+
+// EraseKept erases the kept messages up to a cut in the background. If there were any, it then calls erased with one of
+// their partitions. It does nothing while an earlier call is still at work, so the caller must repeat it.
+func (s *Slot) EraseKept(cut queue.KeptCut, erased func(example queue.PartitionID)) {
+	if s.erasingKept.Swap(true) {
+		return
 	}
-	return ids, nil
+	s.tasks.Go(fmt.Sprintf("slot %d erases kept messages", s.number), func(ctx context.Context) {
+		defer s.erasingKept.Store(false)
+		s.mu.Lock()
+		commands := s.state.PlanErasures(cut)
+		s.mu.Unlock()
+		for round := range slices.Chunk(commands, expiriesPerRound) {
+			if _, err := s.proposeAll(ctx, round); err != nil {
+				if ctx.Err() == nil {
+					s.host.Log.Warn("kept messages could not be erased; trying again", "slot", s.number, "error", err)
+				}
+				return
+			}
+			erased(round[0].Partition)
+		}
+	})
 }

@@ -62,6 +62,9 @@ func (s *Slot) storeSegments(ctx context.Context) {
 		select {
 		case <-s.storeWake:
 			s.storeClosed(ctx)
+		case <-s.sweepWake:
+			sweptAt = time.Time{}
+			timer.Reset(0)
 		case <-timer.C():
 			if !repacking || node.Since(s.host.Clock, sweptAt) >= sweepInterval {
 				s.sweep()
@@ -245,9 +248,16 @@ func (s *Slot) checkWriteBacklog() error {
 	return nil
 }
 
+// SweepSoon frees the disk space of obsolete segments without waiting for the periodic sweep. It does not block.
+func (s *Slot) SweepSoon() { signal(s.sweepWake) }
+
 // sweep frees the disk space of the segments that are no longer needed.
 func (s *Slot) sweep() {
-	s.expireCaptures() // a capture is a copy of the state that a backup reads
+	s.expireCaptures()    // a capture is a copy of the state that a backup reads
+	if !s.hasCaptures() { // their segments stay on disk until the backup ends
+		swept := s.budgetSource.BeginSweep()
+		defer swept()
+	}
 	if s.store.IsEmpty() {
 		return
 	}
@@ -255,6 +265,15 @@ func (s *Slot) sweep() {
 	if err := s.store.Sweep(s.segmentsToKeep); err != nil {
 		s.host.Log.Warn("the space of old messages could not be freed; trying again later", "slot", s.number, "error", err)
 	}
+}
+
+func (s *Slot) hasCaptures() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for range s.captures.All() {
+		return true
+	}
+	return false
 }
 
 // segmentsVersion identifies the segments of the state and those in the store. Sweeps and repairs visit all segments,
