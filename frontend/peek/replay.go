@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 // and so that the messages of a FIFO queue can be put into their original order. Then it takes them in batches.
 
 const (
-	// ReplayMax bounds the messages that one replay selects. Each takes about 100 bytes of memory.
+	// ReplayMax bounds the messages that one replay selects. Each takes about 150 bytes of memory.
 	ReplayMax = 5_000_000
 	// sampleMax bounds Selection.Sample.
 	sampleMax = 5
@@ -45,29 +46,38 @@ type Selection struct {
 	FirstDeleted, LastDeleted time.Time
 	// ReplayedBefore counts the messages that are left out because Replay.Again is false.
 	ReplayedBefore int
+	// MayLackErased is true if messages from the selected time have been erased for lack of space.
+	MayLackErased bool
 	// Progress says what the scan could not examine.
 	Progress Progress
 }
 
-// selected is a message with its former place in its queue.
+// selected is a message with its place in its message group.
 type selected struct {
 	address Address
 	// group is a checksum of the message group. Groups with equal checksums are simply ordered as one.
-	group      uint32
-	enqueuedMs int64
-	// seq is negative if the message was replayed before.
-	seq int64
+	group uint32
+	// The order of a group is that of firstMs, then arrivedMs, and then seq.
+	firstMs, arrivedMs int64
+	seq                uint64
 }
 
-// selectedOf gives a kept message the place that it first had. A replay has put a message behind those that it left
-// out, so only its timestamp tells that place. Within a millisecond it comes first: a replay begins at the front.
+// selectedOf gives a kept message the place that it first had in its queue.
+//
+// A restore and a replay both enqueue a message anew, after later ones that are kept or were left out. So only the time
+// of its send tells that place. A dead letter is the exception: it was sent to another queue, and a restore does not
+// keep that time.
 func selectedOf(m *Message) selected {
+	arrivedMs := m.Arrived.UnixMilli()
 	s := selected{
-		address: m.Address, group: crc32.ChecksumIEEE([]byte(m.Group)), enqueuedMs: m.Arrived.UnixMilli(), seq: int64(m.Seq),
+		address: m.Address, group: crc32.ChecksumIEEE([]byte(m.Group)), firstMs: arrivedMs, arrivedMs: arrivedMs, seq: m.Seq,
 	}
-	if m.Replayed {
-		s.enqueuedMs = m.Sent.UnixMilli()
-		s.seq += math.MinInt64
+	// A backup from a cluster whose clock was ahead has sends that are later than their arrival.
+	if m.Source == "" && m.Sent.Before(m.Arrived) {
+		s.firstMs = m.Sent.UnixMilli()
+		if m.Replayed { // within a millisecond it comes first, because a replay begins at the front
+			s.arrivedMs += math.MinInt64
+		}
 	}
 	return s
 }
@@ -81,11 +91,42 @@ func inGroupOrder(found []selected) []Address {
 	}
 	slices.SortStableFunc(places, func(a, b int) int { return cmp.Compare(found[a].group, found[b].group) })
 	slices.SortStableFunc(found, func(a, b selected) int {
-		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.enqueuedMs, b.enqueuedMs), cmp.Compare(a.seq, b.seq))
+		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.firstMs, b.firstMs),
+			cmp.Compare(a.arrivedMs, b.arrivedMs), cmp.Compare(a.seq, b.seq))
 	})
 	addresses := make([]Address, len(found))
 	for i, place := range places {
 		addresses[place] = found[i].address
+	}
+	return addresses
+}
+
+// inTurns returns the addresses of messages in batches of one partition each, for which a take is fastest. All
+// partitions advance at the same pace. The copies spread evenly over the partitions, so each host then frees the space
+// of kept messages as fast as it gets new ones.
+func inTurns(found []selected) []Address {
+	byPartition := map[int][]Address{}
+	for i := range found {
+		address := found[i].address
+		byPartition[address.Partition] = append(byPartition[address.Partition], address)
+	}
+	type batch struct {
+		addresses []Address
+		// progress is the fraction of its partition that comes before it.
+		progress float64
+	}
+	var batches []batch
+	for _, partition := range slices.Sorted(maps.Keys(byPartition)) {
+		all := byPartition[partition]
+		for from := 0; from < len(all); from += TakeMax {
+			until := min(len(all), from+TakeMax)
+			batches = append(batches, batch{addresses: all[from:until], progress: float64(from) / float64(len(all))})
+		}
+	}
+	slices.SortStableFunc(batches, func(a, b batch) int { return cmp.Compare(a.progress, b.progress) })
+	addresses := make([]Address, 0, len(found))
+	for _, b := range batches {
+		addresses = append(addresses, b.addresses...)
 	}
 	return addresses
 }
@@ -113,16 +154,13 @@ func (r *Replay) Select(ctx context.Context, queue Scanner, name string,
 	if err := r.scanMatches(ctx, queue, add); err != nil {
 		return nil, err
 	}
+	erasedUntil := selection.Progress.ErasedUntil
+	selection.MayLackErased = !erasedUntil.IsZero() && !erasedUntil.Before(r.Filter.DeletedSince)
 
 	if strings.HasSuffix(name, ".fifo") {
 		selection.Addresses = inGroupOrder(found)
-		return selection, nil
-	}
-	// A take is fastest if its messages are in one partition.
-	slices.SortStableFunc(found, func(a, b selected) int { return cmp.Compare(a.address.Partition, b.address.Partition) })
-	selection.Addresses = make([]Address, len(found))
-	for i := range found {
-		selection.Addresses[i] = found[i].address
+	} else {
+		selection.Addresses = inTurns(found)
 	}
 	return selection, nil
 }

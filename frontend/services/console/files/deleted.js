@@ -56,7 +56,7 @@ export function deletedList(view, account, name, replayed) {
       text: form.get('deletedText').trim(),
       deletedBy: form.get('deletedBy').trim(),
       deletedSince: time('deletedSince'),
-      deletedUntil: time('deletedUntil'),
+      deletedUntil: time('deletedUntil') && time('deletedUntil') + 1000, // the page shows whole seconds
     });
   };
   const replay = async (queue) => {
@@ -112,7 +112,8 @@ function addPage(selection, page) {
       selection.replayedBefore++;
       continue;
     }
-    selection.selected.push({ address: m.address, group: m.group, arrived: m.arrived, seq: m.seq });
+    const first = m.source ? m.arrived : Math.min(m.sent, m.arrived); // as selectedOf in package peek
+    selection.selected.push({ address: m.address, group: m.group, first, arrived: m.arrived, seq: m.seq });
     selection.first = Math.min(selection.first, m.deleted);
     selection.last = Math.max(selection.last, m.deleted);
     if (selection.sample.length < SAMPLE_MAX) selection.sample.push(m);
@@ -144,14 +145,24 @@ function sampleTable(queue, sample) {
 // inGroupOrder puts each message group into its original order, like the function of that name in package peek.
 function inGroupOrder(messages) {
   const groups = Map.groupBy(messages, (m) => m.group);
-  for (const members of groups.values()) members.sort((a, b) => b.arrived - a.arrived || b.seq - a.seq);
+  for (const members of groups.values()) members.sort((a, b) => b.first - a.first || b.arrived - a.arrived || b.seq - a.seq);
   return messages.map((m) => groups.get(m.group).pop());
+}
+
+// inTurns lets all partitions advance at the same pace, in batches, like the function of that name in package peek.
+function inTurns(messages) {
+  const batches = [];
+  for (const all of Map.groupBy(messages, (m) => parseInt(m.address, 10)).values()) {
+    for (let from = 0; from < all.length; from += TAKE_MAX) {
+      batches.push({ members: all.slice(from, from + TAKE_MAX), progress: from / all.length });
+    }
+  }
+  return batches.sort((a, b) => a.progress - b.progress).flatMap((batch) => batch.members);
 }
 
 // openReplay asks for the rate, and sends the selected messages back. After an error, the same dialog continues.
 function openReplay(queue, { selected }) {
-  const byPartition = (a, b) => parseInt(a.address, 10) - parseInt(b.address, 10); // which makes takes faster
-  const messages = queue.fifo ? inGroupOrder(selected) : selected.toSorted(byPartition);
+  const messages = queue.fifo ? inGroupOrder(selected) : inTurns(selected);
   const way = taker(queue, { action: 'move', state: 'deleted' });
   let next = 0;
   return openForm({
@@ -174,7 +185,7 @@ function openReplay(queue, { selected }) {
       const { done, gone } = way.counts;
       return [
         `${many(done, 'message')} replayed.`,
-        gone ? `${count(gone)} had already been replayed or had expired.` : '',
+        gone ? `${count(gone)} had already been replayed, had expired or had been erased.` : '',
         way.refusals(),
       ].filter(Boolean).join(' ');
     },
