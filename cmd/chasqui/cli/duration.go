@@ -49,7 +49,7 @@ func UnixTime(text string) (at time.Time, ok bool) {
 	if n < unixMsLeast {
 		n *= 1000
 	}
-	return time.UnixMilli(int64(n)), true
+	return time.UnixMilli(int64(math.Round(n))), true
 }
 
 // ShortDuration writes a duration in the largest units that fit, as Durations reads it: 4d, 90s or 1h30m.

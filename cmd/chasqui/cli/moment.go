@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"bytes"
 	"fmt"
+	"strconv"
 	"time"
 )
 
@@ -9,12 +11,21 @@ import (
 type Moment struct {
 	at  time.Time
 	ago time.Duration
+	// precision is the unit in which at was written.
+	precision time.Duration
 }
 
 // UnmarshalText reads a time, or a duration.
 func (m *Moment) UnmarshalText(text []byte) (err error) {
+	m.precision = time.Second
+	if bytes.ContainsAny(text, ".,") {
+		m.precision = time.Millisecond
+	}
 	if at, ok := UnixTime(string(text)); ok {
 		m.at = at
+		if string(text) == strconv.FormatInt(at.UnixMilli(), 10) {
+			m.precision = time.Millisecond
+		}
 		return nil
 	}
 	if m.ago, err = ParseDuration(string(text)); err == nil && m.ago > 0 {
@@ -36,6 +47,15 @@ func (m *Moment) Time(now time.Time) time.Time {
 		return now.Add(-m.ago)
 	}
 	return m.at
+}
+
+// End is Time for the exclusive end of a range. The range includes the whole second or millisecond that a timestamp
+// names, because tables cut off the fraction, and a time that is copied from a row must select that row.
+func (m *Moment) End(now time.Time) time.Time {
+	if m.at.IsZero() {
+		return m.Time(now)
+	}
+	return m.at.Add(m.precision)
 }
 
 // IsRelative reports whether the time was given as a duration before now.

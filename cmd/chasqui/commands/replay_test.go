@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -96,6 +97,36 @@ func TestAReplaySelectsByTimeUserAndContent(t *testing.T) {
 		require.Contains(d, d.Run(again), "replayed 40 messages")
 		require.Len(d, consumeAll(d, "payments"+billing), 40)
 		require.Contains(d, d.Run(again), "no deleted message")
+	})
+}
+
+func TestTheTimesThatAPeekShowsSelectTheirMessages(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startQuietDev(d, "")
+		d.Run("queue create q -a ChasquiKeepDeleted=1h")
+		for _, body := range []string{"before", "first", "last", "after"} {
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1500 * time.Millisecond)))
+			d.Run("msg send q " + body)
+			d.Run("msg receive q --delete")
+		}
+		times := regexp.MustCompile(`\d{4}-\S+Z`).FindAllString(d.Run("msg peek q --deleted"), -1) // SENT and DELETED
+		between := " --since " + times[3] + " --until " + times[5]
+		require.Equal(d, []string{"first", "last"}, bodiesOf(messagesOf(d, "msg peek q --deleted"+between)))
+		require.Contains(d, d.Run("msg replay q --yes"+between), "replayed 2 messages")
+		require.Len(d, messagesOf(d, "msg peek q --since "+times[2]+" --until "+times[2]), 1)
+	})
+}
+
+func TestAReplaySaysThatSelectedMessagesAreGone(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startQuietDev(d, "")
+		deleteKilobytes(d, 10)
+		d.Background("erase", func(context.Context) {
+			time.Sleep(3500 * time.Millisecond)
+			d.Run("queue purge q --deleted --yes")
+		})
+		require.Contains(d, d.Rejects(cli.ExitIncomplete, "msg replay q --yes --rate 1"), "not replayed: 6 messages")
+		require.Len(d, consumeAll(d, "q"), 4)
 	})
 }
 
@@ -271,6 +302,7 @@ func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		require.Contains(d, d.Run("status"), "kept-erased")
 		require.Regexp(d, `(?s)space was short.*no deleted message`, d.Run("msg replay q --grep round-0- --dry-run"))
+		require.Contains(d, d.Rejects(cli.ExitIncomplete, "msg replay q --grep round-0- --yes"), "were erased")
 		recent := fmt.Sprintf("msg replay q --grep round-%d- --dry-run", rounds-5)
 		require.Contains(d, d.Run(recent), fmt.Sprintf("found %d messages", perRound))
 	})

@@ -4,6 +4,7 @@ package commands_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
+	"chasqui/node/nodetest"
 )
 
 // deleteKilobytes makes the queue q keep messages of 1 KiB each.
@@ -34,7 +36,10 @@ func TestAReplayStopsAtTheCapOfItsDestination(t *testing.T) {
 				time.Sleep(drill.Step)
 
 				began := time.Now()
-				said := d.Said(replay)
+				var out nodetest.Output
+				err := d.Execute(d.Context(), replay, &out, &out)
+				require.Equal(d, cli.ExitIncomplete, cli.ExitCode(err, 0))
+				said := fmt.Sprint(&out, err)
 				require.Less(d, time.Since(began), 15*time.Second)
 				require.Regexp(d, to+", has reached its cap of 32 ?KiB.*raise the cap.*repeat the command", said)
 				d.Rejects(cli.ExitFailed, replay)

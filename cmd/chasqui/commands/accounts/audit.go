@@ -20,7 +20,7 @@ type auditCommand struct {
 	Queue               string     `help:"Show only changes to this queue. For a topic, use the name as it is listed, such as \"topic orders\"." placeholder:"NAME"`
 	By                  string     `help:"Show only changes by this user, access key, operator or email address, or by sessions of role/NAME. Use root for the account's root." placeholder:"NAME"`
 	Since               cli.Moment `help:"Show only changes since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
-	Until               cli.Moment `help:"Show only changes before this time." placeholder:"TIME"`
+	Until               cli.Moment `help:"Show only changes up to and including this time." placeholder:"TIME"`
 	access.AdminCommand `embed:""`
 }
 
@@ -57,7 +57,7 @@ func (c *auditCommand) Run(g *cli.Global) error {
 			return err
 		}
 		now := admin.Host.Clock.Now().Add(time.Duration(status.TimeAheadMs) * time.Millisecond)
-		since, until := milliseconds(c.Since.Time(now), 0), milliseconds(c.Until.Time(now), math.MaxInt64)
+		since, until := milliseconds(c.Since.Time(now), 0), milliseconds(c.Until.End(now), math.MaxInt64)
 		events, err := events(ctx, admin, status, c.Account)
 		if err != nil {
 			return err

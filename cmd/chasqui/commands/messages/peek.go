@@ -27,7 +27,7 @@ type peekCommand struct {
 	Read   *int       `help:"Stop after --grep has searched at least this many messages. Default: the whole queue, or 20,000 after a message ID has found its message." placeholder:"N"`
 	Newest bool       `help:"Show the newest messages first."`
 	Since  cli.Moment `help:"Show only messages that were sent since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
-	Until  cli.Moment `help:"Show only messages that were sent before this time." placeholder:"TIME"`
+	Until  cli.Moment `help:"Show only messages that were sent up to and including this time." placeholder:"TIME"`
 
 	Deleted bool `help:"Show the deleted messages that the queue keeps. --since, --until and --newest then refer to the deletes."`
 
@@ -102,8 +102,8 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 			return err
 		}
 	}
-	filter := peek.Filter{Text: c.Grep, Since: c.Since.Time(now), Until: c.Until.Time(now)}
-	if err := checkTimeRange(filter.Since, filter.Until); err != nil {
+	filter := peek.Filter{Text: c.Grep, Since: c.Since.Time(now), Until: c.Until.End(now)}
+	if err := checkTimeRange(filter.Since, c.Until.Time(now)); err != nil {
 		return err
 	}
 	if c.Deleted {

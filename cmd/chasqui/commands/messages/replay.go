@@ -11,12 +11,13 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
+	"chasqui/node"
 )
 
 type replayCommand struct {
 	Queue string     `arg:"" help:"Name or URL of the queue." complete:"queue"`
 	Since cli.Moment `help:"Replay only messages that were deleted since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
-	Until cli.Moment `help:"Replay only messages that were deleted before this time." placeholder:"TIME"`
+	Until cli.Moment `help:"Replay only messages that were deleted up to and including this time." placeholder:"TIME"`
 	Grep  string     `help:"Replay only messages that contain this text, have the JSON field NAME=VALUE, or have this message ID." placeholder:"TEXT"`
 	By    string     `help:"Replay only messages that this user, role or address has deleted." placeholder:"NAME"`
 	Count *int       `help:"Replay at most this many messages." short:"n" placeholder:"N"`
@@ -37,8 +38,10 @@ Each message keeps its ID, and FIFO message groups keep their order. A replayed 
 ones. So if the command is interrupted, repeat it: it sends nothing twice. It needs sqs:ReceiveMessage,
 sqs:DeleteMessage and sqs:SendMessage.
 
-If the destination reaches its storage cap, the command stops, unless consumers make space within a few seconds. The
-other messages stay among the deleted ones.
+If the destination reaches its storage cap, the command stops, unless consumers make space within a few seconds. While
+a disk is nearly full, it waits for up to a minute. The other messages stay among the deleted ones.
+
+Exit code 8 means that only some of the messages were replayed.
 
 Examples:
 
@@ -53,6 +56,8 @@ type replayLine struct {
 	Replayed int `json:"replayed"`
 	// Waiting counts further messages that have left the deleted ones, but have not reached their destination yet.
 	Waiting int `json:"waiting"`
+	// Gone counts the selected messages that were no longer kept when their turn came.
+	Gone int `json:"gone"`
 	// ReplayedBefore counts the messages that only --again would select.
 	ReplayedBefore int          `json:"replayed_before"`
 	Sample         []peekedLine `json:"sample"`
@@ -93,8 +98,10 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 	if gaps != nil {
 		gaps = cli.Incomplete("%w", gaps)
 	}
-	if c.Count != nil {
-		selection.Addresses = selection.Addresses[:min(len(selection.Addresses), *c.Count)]
+	if c.Count != nil && *c.Count <= len(selection.Addresses) {
+		selection.Addresses = selection.Addresses[:*c.Count]
+	} else if selection.MayLackErased && !c.DryRun {
+		gaps = errors.Join(gaps, cli.Incomplete("further messages may have matched, but were erased for lack of space"))
 	}
 	if c.DryRun || len(selection.Addresses) == 0 {
 		return errors.Join(cli.Show(g.Stdout, m.Output, line, nil, nil), gaps)
@@ -103,7 +110,7 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 		return err
 	}
 
-	line.Replayed, line.Waiting, err = c.replay(g, inspector, selection.Addresses)
+	err = c.replay(g, inspector, selection.Addresses, &line)
 	text := fmt.Sprintf("replayed %s to %s", cli.Count(line.Replayed, "message"), c.destination(inspector))
 	return errors.Join(cli.Show(g.Stdout, m.Output, line, nil, [][]string{{text}}), err, gaps)
 }
@@ -150,11 +157,18 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 		return nil, err
 	}
 	replay := peek.Replay{
-		Filter: peek.Filter{Text: c.Grep, DeletedSince: c.Since.Time(now), DeletedUntil: c.Until.Time(now), DeletedBy: c.By},
+		Filter: peek.Filter{Text: c.Grep, DeletedSince: c.Since.Time(now), DeletedUntil: c.Until.End(now), DeletedBy: c.By},
 		Again:  c.Again,
 	}
-	if err := checkTimeRange(replay.Filter.DeletedSince, replay.Filter.DeletedUntil); err != nil {
+	if err := checkTimeRange(replay.Filter.DeletedSince, c.Until.Time(now)); err != nil {
 		return nil, err
+	}
+	if end := replay.Filter.DeletedUntil; c.Again && end.After(now) && !c.Until.Time(now).After(now) {
+		// --until names the current second, which must be over before anything is replayed.
+		if err := node.Wait(ctx, progress.Clock(), end.Sub(now)); err != nil {
+			return nil, err
+		}
+		now = end
 	}
 	if err := replay.Check(now); err != nil {
 		return nil, cli.Misused("--again needs --until: %w", err)
@@ -209,15 +223,14 @@ func (c *replayCommand) confirm(g *cli.Global, output string, messages int) erro
 	return err
 }
 
-// replay sends the messages back. It returns how many have arrived, and how many are still waiting for their
-// destination.
-func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector,
-	addresses []peek.Address) (arrived, waiting int, err error) {
+// replay sends the messages back. It counts in line what has become of them.
+func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector, addresses []peek.Address,
+	line *replayLine) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
 	progress, err := cli.NewProgress(g, "replayed")
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	defer progress.Stop()
 	r := replayer{
@@ -235,6 +248,13 @@ func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector,
 	case err != nil && r.replayed > 0:
 		err = fmt.Errorf("%w; repeat the command to replay the rest", err)
 	}
+	if err != nil && r.replayed > 0 && cli.ExitCode(err, 0) != cli.ExitUnknown {
+		err = cli.Incomplete("%w", err)
+	}
+	if r.gone > 0 {
+		err = errors.Join(err, cli.Incomplete("not replayed: %s that had expired, had been erased, or had been sent by "+
+			"another replay since the search", cli.Count(r.gone, "message")))
+	}
 
 	waiting, waitErr := r.awaitArrival(ctx, addresses)
 	switch {
@@ -245,5 +265,8 @@ func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector,
 			"Such messages arrive by themselves, unless the retention of %s ends first",
 			c.destination(queue), cli.Count(waiting, "message"), queue.Queue())
 	}
-	return r.replayed - waiting, waiting, errors.Join(err, waitErr, progress.Clear())
+	line.Replayed = r.replayed - waiting
+	line.Waiting = waiting
+	line.Gone = r.gone
+	return errors.Join(err, waitErr, progress.Clear())
 }

@@ -34,7 +34,8 @@ type replayer struct {
 	rate int
 	show func(replayed int) error
 
-	replayed int
+	// gone counts the messages that were no longer kept.
+	replayed, gone int
 	// inDoubt has the messages that an attempt with an unknown outcome may have replayed.
 	inDoubt map[peek.Address]bool
 }
@@ -104,9 +105,11 @@ func (r *replayer) take(ctx context.Context, batch []peek.Address) (rest []peek.
 	for i, outcome := range outcomes {
 		address := batch[i]
 		switch outcome.Status {
-		case peek.Done, peek.Gone: // a message that is gone has expired, or another replay has sent it
+		case peek.Done, peek.Gone:
 			if outcome.Status == peek.Done || r.inDoubt[address] {
 				r.replayed++
+			} else {
+				r.gone++
 			}
 			delete(r.inDoubt, address)
 			continue
