@@ -182,9 +182,6 @@ func TestFifoDeduplicationPerGroup(t *testing.T) {
 		first := q.sendAs("g", "d")
 		require.Equal(t, first, q.sendAs("g", "d"))
 		require.NotEqual(t, first, q.sendAs("h", "d"))
-		// Changing the attribute later does not change how a queue deduplicates.
-		q.OK("SetQueueAttributes", document{"QueueUrl": q.url, "Attributes": document{"DeduplicationScope": "queue"}})
-		require.NotEqual(t, first, q.sendAs("i", "d"))
 	})
 }
 

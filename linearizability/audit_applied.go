@@ -84,7 +84,8 @@ func (c *appliedCommand) hasSettings() bool { return c.settings.version != 0 }
 type appliedSettings struct {
 	version      uint64
 	fifo         bool
-	perGroup     bool // the scope of deduplication is the message group
+	perGroup     bool  // the scope of deduplication is the message group
+	scopeFromMs  int64 // before this time, the other scope applies
 	retentionMs  int64
 	delayMs      int64 // of a FIFO queue
 	delivery     string

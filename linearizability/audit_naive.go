@@ -48,6 +48,7 @@ type naiveSession struct {
 type naivePartition struct {
 	// The settings; see appliedSettings.
 	fifo, perGroup bool
+	scopeFromMs    int64 // see dedupsPerGroup
 	ofTopic        bool
 	delivery       string
 	version        uint64
@@ -129,6 +130,7 @@ const (
 // naiveSend is an accepted send that counts for deduplication.
 type naiveSend struct {
 	group, dedup, id string
+	perGroup         bool // the scope at the time of the send
 	seq              uint64
 	atMs             int64
 	fetched          bool // it was sent to the queue's external source, and imported
@@ -506,6 +508,7 @@ func (p *naivePartition) applySettings(nowMs int64, c *appliedCommand) {
 	p.version = c.settings.version
 	p.retentionMs = c.settings.retentionMs
 	p.perGroup = c.settings.perGroup
+	p.scopeFromMs = c.settings.scopeFromMs
 	p.delivery = c.settings.delivery
 	p.maxReceives = c.settings.maxReceives
 	if c.settings.flow.intervalUs != p.flow.intervalUs {

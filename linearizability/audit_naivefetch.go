@@ -170,6 +170,7 @@ func (p *naivePartition) importMessage(nowMs int64, c *appliedCommand, i int) er
 			// deduplication interval starts with the send to the source.
 			startMs := min(m.sentToSourceMs, nowMs)
 			send := naiveSend{group: m.group, dedup: m.dedup, id: m.id, seq: m.seq, atMs: startMs, fetched: true}
+			send.perGroup = p.dedupsPerGroup()
 			p.recentSends = slices.DeleteFunc(p.recentSends, func(a naiveSend) bool { return p.sameDedupID(&a, m) })
 			p.recentSends = append(p.recentSends, send)
 			p.advanceTime(nowMs) // removes the send again if its interval is already over
@@ -202,12 +203,20 @@ func (p *naivePartition) remembers(id string, nowMs int64) bool {
 }
 
 // sameDedupID reports whether m has the same deduplication ID as the accepted send a. If the queue deduplicates per
-// group, the groups must match too.
+// group, or did so at that send, the groups must match too.
 func (p *naivePartition) sameDedupID(a *naiveSend, m appliedMsg) bool {
-	if p.fifo && p.perGroup && a.group != m.group {
+	if (p.dedupsPerGroup() || a.perGroup) && a.group != m.group {
 		return false
 	}
 	return a.dedup == m.dedup
+}
+
+// dedupsPerGroup reports whether the scope is the message group now. Until a change takes effect, the other holds.
+func (p *naivePartition) dedupsPerGroup() bool {
+	if p.timeMs < p.scopeFromMs {
+		return p.fifo && !p.perGroup
+	}
+	return p.fifo && p.perGroup
 }
 
 // sentHere reports whether the producer also sent the source's message m directly to this queue, at about the same

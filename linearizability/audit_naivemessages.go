@@ -64,7 +64,9 @@ func (p *naivePartition) send(nowMs int64, c *appliedCommand) error {
 			p.add(nowMs, m)
 		}
 		if p.exactlyOnce() {
-			p.recentSends = append(p.recentSends, naiveSend{group: s.group, dedup: s.dedup, id: s.id, seq: number, atMs: nowMs})
+			p.recentSends = append(p.recentSends, naiveSend{
+				group: s.group, dedup: s.dedup, perGroup: p.dedupsPerGroup(), id: s.id, seq: number, atMs: nowMs,
+			})
 		}
 	}
 	return nil

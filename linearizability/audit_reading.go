@@ -202,6 +202,9 @@ func (c *appliedCommand) readSettings(r *appliedReader, entry []string) {
 	}
 	entry = r.scanPrefix(entry, "version", &s.version, "fifo", &s.fifo, "retentionMs", &s.retentionMs,
 		"dedupPerGroup", &s.perGroup, "delivery", &s.delivery, "maxReceives", &s.maxReceives, "delayMs", &s.delayMs)
+	if len(entry) > 0 && strings.TrimPrefix(entry[0], "scope=") == "changed" {
+		entry = r.scanPrefix(entry[1:], "scopeFromMs", &s.scopeFromMs)
+	}
 	switch len(entry) {
 	case logFields, logFields + placeFields, logFields + flowFields, logFields + placeFields + flowFields:
 		var queue string

@@ -225,6 +225,10 @@ func TestDelayCountDeadLettersAndPolls(t *testing.T) {
 		{name: "received too often", options: moving, broken: []Rule{DeadLetter}, history: []Operation{
 			send(plain, 0, 5, "a", ""), receive(plain, 10, 20, got("a", 1, "")), receive(plain, 40_000, 40_001, got("a", 2, "")),
 		}},
+		{name: "received again, because the dead-letter queue is deleted", options: moving, history: []Operation{
+			send(plain, 0, 5, "a", ""), receive(plain, 10, 20, got("a", 1, "")), operation(DeleteQueue, "dead", 30, 40, nil),
+			receive(plain, 40_000, 40_001, got("a", 2, "")),
+		}},
 		{name: "in both queues", options: moving, broken: []Rule{DeadLetter}, history: []Operation{
 			send(plain, 0, 5, "a", ""), receive("dead", 40_000, 40_001, dead("a", 2, "")),
 			receive(plain, 40_002, 40_003, got("a", 1, "")),

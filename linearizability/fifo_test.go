@@ -57,6 +57,14 @@ func TestCopies(t *testing.T) {
 			}}),
 			send(fifo, 2, 5, "a", "1"), send(fifo, 10, 20, "b", "2", deduplicated("a"), inGroup("h")),
 		}},
+		{name: "another message with the same deduplication ID in another group, after a change of the scope",
+			history: []Operation{
+				operation(CreateQueue, fifo, 0, 1, nil), operation(SetAttributes, fifo, 2, 3, []edit{func(op *Operation) {
+					op.Attributes = map[string]string{"DeduplicationScope": "messageGroup"}
+				}}),
+				send(fifo, 2*minutes, 2*minutes+5, "a", "1"),
+				send(fifo, 3*minutes, 3*minutes+5, "b", "2", deduplicated("a"), inGroup("h")),
+			}},
 		{name: "another message with the same deduplication ID in another group of a queue that does not care",
 			broken: []Rule{Deduplication}, history: []Operation{
 				send(fifo, 2, 5, "a", "1"), send(fifo, 10, 20, "b", "2", deduplicated("a"), inGroup("h")),

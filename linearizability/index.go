@@ -71,6 +71,8 @@ type queue struct {
 	clears spans
 	// deletions is like clears, but without the purges.
 	deletions spans
+	// firstDeletion is the earliest DeleteQueue that may have taken effect, even if it was undone, or nil.
+	firstDeletion *Operation
 	// ackedClears has the period from Call to Return of each acknowledged purge or deletion of the queue.
 	ackedClears spans
 
@@ -365,20 +367,22 @@ func (q *queue) addAttributes(op *Operation) {
 	if retention, ok := seconds("MessageRetentionPeriod", defaultRetention); ok {
 		q.retentionMin = min(q.retentionMin, retention)
 	}
-	// Only the deduplication scope at creation counts. Later changes have no effect
-	// (docs/sqs-behaviour.md#queue-attributes).
+	switch scope := op.Attributes["DeduplicationScope"]; {
+	case scope == "messageGroup":
+		q.mayDedupPerGroup = true
+	case scope == "queue", op.Kind == CreateQueue:
+		q.mayDedupPerQueue = true
+	}
 	if op.Kind == CreateQueue {
 		q.hasInitialSettings = true
-		if op.Attributes["DeduplicationScope"] == "messageGroup" {
-			q.mayDedupPerGroup = true
-		} else {
-			q.mayDedupPerQueue = true
-		}
 	}
 }
 
 // addClear indexes a purge or a deletion of the queue.
 func (q *queue) addClear(op *Operation) {
+	if op.Kind == DeleteQueue && op.mayHaveEffect() && (q.firstDeletion == nil || op.Call < q.firstDeletion.Call) {
+		q.firstDeletion = op
+	}
 	keepsMessages := q.alwaysRestored && op.Kind == DeleteQueue
 	if !op.mayHaveEffect() || keepsMessages {
 		return

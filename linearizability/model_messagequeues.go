@@ -30,6 +30,8 @@ type trackedQueue struct {
 	// unmodelled says that the model lacks the facts to follow the queue's messages. Either the queue has a dead-letter
 	// queue which options does not name, or the receives lack the timestamps that tell the stays of a message apart.
 	unmodelled bool
+	// mayLackDeadLetter says that its dead-letter queue may have been deleted. Messages are then delivered without limit.
+	mayLackDeadLetter bool
 
 	tracks     []*track
 	stays      map[string][]*track // by MessageID
@@ -151,6 +153,9 @@ func (q *trackedQueue) addOperation(op *Operation) {
 	case PurgeQueue:
 		q.clears = append(q.clears, op)
 	case DeleteQueue:
+		for _, source := range q.deadLetterSources {
+			source.mayLackDeadLetter = true
+		}
 		if !q.settings.Restored {
 			q.clears = append(q.clears, op)
 			q.resumes = append(q.resumes, op) // the next queue with this name is not paused

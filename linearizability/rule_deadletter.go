@@ -13,7 +13,10 @@ func (c *checker) checkDeadLetters(q *queue) {
 		limitApplies := !q.isDeadLetterQueue() && !c.leaderlessFaultIn(q, m.storedFrom, c.end)
 		for _, r := range m.receipts {
 			c.countCheck(DeadLetter)
-			if limitApplies && r.returned.ReceiveCount > q.maxReceives {
+			// While the dead-letter queue is missing, the message is delivered again.
+			deletion := q.deadLetter.firstDeletion
+			mayLackTarget := deletion != nil && deletion.Call <= r.receive.Return
+			if limitApplies && !mayLackTarget && r.returned.ReceiveCount > q.maxReceives {
 				c.report(DeadLetter, []int{r.receive.ID},
 					"%s was received from %s at %s with receive count %d, but after %d receives it must move to %s",
 					m.title(), q.name, at(r.receive.Return), r.returned.ReceiveCount, q.maxReceives, q.deadLetter.name)

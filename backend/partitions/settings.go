@@ -22,6 +22,7 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 		FIFO:             record.FIFO,
 		RetentionMs:      record.RetentionMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
 		DedupPerGroup:    record.DedupPerGroup,
+		DedupScopeFromMs: record.DedupScopeFromMs,
 		Delivery:         deliveryOf(record),
 		Redrive:          RedriveOf(record),
 		Account:          record.Account,
@@ -35,6 +36,8 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 		HasSource:        hasSource,
 		BelongsToTopic:   catalog.BelongsToTopic(record.Name),
 	}
+	// A subscription keeps its failed deliveries, but not the messages that it has delivered.
+	settings.KeepFailuresOnly = settings.BelongsToTopic && settings.KeepDeletedMs > 0
 	// Usually each command carries the delay of its messages. On a FIFO queue without a source, a change of the delay also
 	// applies to the messages that are already waiting. So these partitions need the delay as a setting.
 	if record.FIFO && !hasSource {

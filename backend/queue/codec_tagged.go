@@ -17,6 +17,7 @@ import "chasqui/node/msgpack"
 var (
 	settingsTags = tagTable[Settings]{
 		1: tagged(func(s *Settings) *bool { return &s.KeepFailuresOnly }, (*msgpack.Fields).Bool),
+		2: tagged(func(s *Settings) *int64 { return &s.DedupScopeFromMs }, (*msgpack.Fields).Int64),
 	}
 	commandTags = tagTable[Command]{
 		1: tagged(func(c *Command) *bool { return &c.Failed }, (*msgpack.Fields).Bool),

@@ -56,15 +56,14 @@ func (p *partition) storeOnce(s *Send, c *content, trail *Trail) Sent {
 		if id == "" {
 			continue
 		}
-		if original, ok := p.dedup.find(p.dedupKey(s, id)); ok && original.sentMs+DedupMs > p.clockMs {
+		if original, ok := p.findOriginal(s, id); ok && original.sentMs+DedupMs > p.clockMs {
 			return Sent{MessageID: original.messageID, Seq: original.seq, Duplicate: true}
 		}
 	}
 
 	sent := p.store(s, c, trail)
 	if sent.Code == OK {
-		key := p.dedupKey(s, s.DedupID)
-		p.dedup.add(dedupEntry{seq: p.lastSeq, sentMs: p.clockMs, messageID: sent.MessageID, key: key})
+		p.rememberSend(s, p.clockMs)
 	}
 	return sent
 }

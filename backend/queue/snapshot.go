@@ -34,7 +34,7 @@ import (
 //	            | latest segment number | last migration, splits, last seq at the last split
 //	  message   see snapshot_message.go
 //	  header    a message with a reference in the place of its body (spill_body.go); from level 10 on
-//	  dedup     seq, sent ms, message id, group, dedup id
+//	  dedup     seq, sent ms, message id, group, dedup id | checksum of the group
 //	  attempt   id, received ms, visible at ms, [[seq, receive], ...]
 //	  fetched   id, until ms, whether it is standalone (source_ids.go); from level 8 on
 //	  move      number, seq, target's account, target's name, source ARN
@@ -421,14 +421,24 @@ func (p *partitionState) writePartitionRecord(out *chunkWriter) {
 	})
 }
 
+// dedupValues is the number of values in a recordDedup without the checksum of a group.
+const dedupValues = 5
+
 func (p *partitionState) writeDedupAndAttempts(out *chunkWriter) {
 	p.dedup.entries.Ascend(func(entry dedupEntry) bool {
-		out.encode(recordDedup, 5, func(w *msgpack.Writer) {
+		values := dedupValues
+		if entry.groupSum != 0 {
+			values++
+		}
+		out.encode(recordDedup, values, func(w *msgpack.Writer) {
 			w.Uint64(entry.seq)
 			w.Int64(entry.sentMs)
 			w.Bytes(entry.messageID[:])
 			w.String(entry.key.group)
 			w.String(entry.key.id)
+			if entry.groupSum != 0 {
+				w.Uint64(uint64(entry.groupSum))
+			}
 		})
 		return true
 	})

@@ -143,8 +143,8 @@ func (rs *restorer) readRecord(data []byte) error {
 		expect(2)
 		rs.readPastSettings(&r)
 	case recordDedup:
-		expect(5)
-		rs.readDedup(&r)
+		expect(dedupValues, dedupValues+1)
+		rs.readDedup(&r, values)
 	case recordAttempt:
 		expect(4)
 		rs.readAttempt(&r)
@@ -392,10 +392,13 @@ func (rs *restorer) readMessage(r *msgpack.Reader, kind uint64, values int) {
 	}
 }
 
-func (rs *restorer) readDedup(r *msgpack.Reader) {
+func (rs *restorer) readDedup(r *msgpack.Reader, values int) {
 	entry := dedupEntry{seq: r.Uint64(), sentMs: r.Int64()}
 	r.BytesInto(entry.messageID[:])
 	entry.key = dedupKey{group: r.String(NameBytesMax), id: r.String(NameBytesMax)}
+	if values > dedupValues {
+		entry.groupSum = r.Uint32()
+	}
 	switch {
 	case r.Err() != nil:
 	case rs.partition == nil:

@@ -208,8 +208,7 @@ func (p *partition) storeFetched(m *Fetched) uint64 {
 	// the message's deduplication interval applies here too.
 	sentMs := min(m.SentMs, p.clockMs)
 	if p.settings.exactlyOnce() && m.DedupID != "" && sentMs+DedupMs > p.clockMs {
-		key := p.dedupKey(&m.Send, m.DedupID)
-		p.dedup.add(dedupEntry{seq: p.lastSeq, sentMs: sentMs, messageID: m.MessageID, key: key})
+		p.rememberSend(&m.Send, sentMs)
 	}
 	return arrived.seq
 }

@@ -165,7 +165,7 @@ func (p *partition) isDuplicateOfLocal(m *Fetched) bool {
 		}
 
 		// The local message may have been released already. Then the deduplication table has it.
-		sent, ok := p.dedup.find(p.dedupKey(&m.Send, id))
+		sent, ok := p.findOriginal(&m.Send, id)
 		if !ok || !withinInterval(sent.sentMs) {
 			continue
 		}

@@ -3,6 +3,8 @@ package queue
 import (
 	"maps"
 	"slices"
+
+	"chasqui/node/level/feature"
 )
 
 // A queue can get more partitions while it is in use. For a plain standard queue that is simple, because any partition
@@ -205,8 +207,12 @@ func (s *State) splitOff(p *partition) {
 
 // splitDedup moves the deduplication IDs that belong to the new partition there.
 func (p *partition) splitDedup(child *partition, layout *Layout) {
-	p.dedup, child.dedup = p.dedup.split(func(key dedupKey) bool {
-		return layout.Of(p.keyOf(key.group, key.id)) == child.id.Partition
+	p.dedup, child.dedup = p.dedup.split(func(key dedupKey) (stays, leaves bool) {
+		if p.settings.FIFO && key.group == "" && p.level >= feature.ScopeChanges {
+			return true, true // the queue has just changed its scope, and the group may be in either partition
+		}
+		leaves = layout.Of(p.keyOf(key.group, key.id)) == child.id.Partition
+		return !leaves, leaves
 	})
 }
 

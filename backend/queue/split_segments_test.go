@@ -266,7 +266,7 @@ func TestInheritedDeduplicationIDsExpire(t *testing.T) {
 	for i, id := range []string{"stays", "leaves"} {
 		whole.add(dedupEntry{seq: uint64(i + 1), sentMs: 1, key: dedupKey{id: id}})
 	}
-	_, table := whole.split(func(key dedupKey) bool { return key.id == "leaves" })
+	_, table := whole.split(func(key dedupKey) (stays, leaves bool) { return key.id != "leaves", key.id == "leaves" })
 	table.add(dedupEntry{seq: 3, sentMs: 2, key: dedupKey{id: "later"}})
 	found := func() (ids []string) {
 		for _, id := range []string{"stays", "leaves", "later"} {

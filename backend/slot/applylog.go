@@ -226,6 +226,9 @@ func settingsFields(s *queue.Settings) []any {
 		"version", s.Version, "fifo", s.FIFO, "retentionMs", s.RetentionMs, "dedupPerGroup", s.DedupPerGroup,
 		"delivery", s.Delivery, "maxReceives", s.Redrive.MaxReceives, "delayMs", s.EncodedDelayMs(),
 	}
+	if s.DedupScopeFromMs != 0 {
+		fields = append(fields, "scope", "changed", "scopeFromMs", s.DedupScopeFromMs)
+	}
 	if s.Log.Queue != 0 {
 		fields = append(fields, "log", s.Log.Queue, "startMs", s.Log.StartMs, "logRetentionMs", s.Log.RetentionMs)
 	}

@@ -94,8 +94,7 @@ type Attributes struct {
 	KmsDataKeyReusePeriodSeconds int
 	FifoQueue                    bool
 	ContentBasedDeduplication    bool
-	// DeduplicationScope is the value that GetQueueAttributes shows. A change has no other effect, because the scope in
-	// use is fixed at creation: see Queue.DedupPerGroup.
+	// DeduplicationScope is the value that GetQueueAttributes shows. The scope in use is Queue.DedupPerGroup.
 	DeduplicationScope  string
 	FifoThroughputLimit string
 	// Partitions is the number of partitions at creation. len(Queue.Slots) also counts those that were added later.

@@ -86,6 +86,7 @@
 //	backup_keys.go      the encryption keys that a backup needs
 //	backup_passphrase.go  the passphrase of backups, and the exports of the keyring
 //	queue_sequence.go   the sequence numbers of a restored FIFO queue
+//	queue_scope.go      a change of the deduplication scope of a FIFO queue
 //	cell.go             cells: groups of backend hosts with their own slots
 //	cell_slots.go       adding slots to a cell
 //	cell_evacuation.go  moving partitions out of cells and overfull slots

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -41,9 +42,10 @@ type Queue struct {
 	Version uint64
 	// FIFO is Attributes.FifoQueue.
 	FIFO bool
-	// DedupPerGroup is true if the queue was created with DeduplicationScope messageGroup. It never changes, even if
-	// the attribute does. AWS does the same.
-	DedupPerGroup bool
+	// DedupPerGroup is true if the queue deduplicates within each message group. DedupScopeFromMs is 0, or the time of
+	// the latest change, before which the other scope applies. See queue_scope.go.
+	DedupPerGroup    bool
+	DedupScopeFromMs int64
 	// Slots[i] is the slot of partition i. The list changes when a partition migrates to another slot, and when a
 	// partition is added.
 	Slots []uint16
@@ -95,12 +97,13 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	hasPlacement := q.PlacementVersion != 0 || q.AsOf != 0 || len(q.Grown) > 0
 	imported := q.ImportedMs != 0 || q.Restoring || q.SuspendedURLs != ExternalURLs{}
 	withBases := len(q.SequenceBases) > 0
+	withScopeChange := q.DedupScopeFromMs != 0 && f.ReaderKnows(feature.ScopeChanges)
 	optional := f.Begin(13,
 		true,                                     // RestoreMs
 		q.LogID != 0,                             // LogID
 		hasPlacement, hasPlacement, hasPlacement, // PlacementVersion, AsOf, Grown
 		imported, imported, imported, imported, // ImportedMs, Restoring, ImportDurationMs, SuspendedURLs
-		withBases)
+		withBases, withScopeChange)
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
 	f.String(&q.Name, NameBytesMax)
@@ -135,6 +138,9 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	}
 	if optional > 9 {
 		msgpack.List(f, &q.SequenceBases, PartitionsMax, (*msgpack.Fields).Uint64)
+	}
+	if optional > 10 {
+		f.Int64(&q.DedupScopeFromMs)
 	}
 }
 

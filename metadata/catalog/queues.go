@@ -128,8 +128,7 @@ func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	// group is exempt, because its log determines its partitions.
 	dedupsAcrossPartitions := a.FifoQueue && a.Partitions > 1 && a.DeduplicationScope != ScopeMessageGroup
 	if !c.old.dedupsAcrossPartitions && dedupsAcrossPartitions && !a.isConsumerGroup() {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions,
-			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
+		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: needsGroupScope}
 	}
 	if rejection := c.checkConsumerGroupDelay(0, a); rejection != nil { // 0: a new queue has no previous delay
 		return rejection
@@ -157,6 +156,10 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	next := *q
 	next.Attributes = patch.applyTo(q.Attributes)
 	if rejection := c.checkChangedAttributes(q, &next.Attributes); rejection != nil {
+		return rejection
+	}
+
+	if rejection := c.changeScope(q, &next); rejection != nil {
 		return rejection
 	}
 

@@ -549,6 +549,9 @@ func describe(q *catalog.Queue) string {
 	if q.DedupPerGroup {
 		line += " dedup-per-group"
 	}
+	if q.DedupScopeFromMs != 0 {
+		line += fmt.Sprint(" scope-from=", q.DedupScopeFromMs)
+	}
 	if len(q.Tags) > 0 {
 		line += fmt.Sprintf(" tags=%v", q.Tags) // fmt sorts maps
 	}
