@@ -83,7 +83,7 @@ func (c *Consumer) DeadLettersPerSecond() float64 { return c.Recent.perSecond(c.
 const DeliveriesMax = 20_000
 
 // Deliveries counts the outcomes of a topic's messages at one subscription. DeadLetters and Lost count permanent
-// failures. A message that waits for a retry is not counted yet.
+// failures, and Lost includes those that the subscription keeps. A message that waits for a retry is not counted yet.
 type Deliveries struct {
 	Delivered, Filtered, DeadLetters, Lost uint64
 	// Refused counts the messages whose sends were rejected. A frontend reports this count for ordinary queues too, in a

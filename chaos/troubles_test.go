@@ -32,17 +32,16 @@ var troubles = []struct {
 	within time.Duration
 	// begin makes the trouble, and ends it with its result.
 	begin func(t *testing.T, c *procs.Cluster, consumers map[string]*consumer) (end func())
-	stays bool // what was lost is told for a day
 }{
 	{"two of three backend hosts are frozen", "All queues are unavailable", "",
-		10 * time.Second, freeze("backend-1", "backend-2"), false},
+		10 * time.Second, freeze("backend-1", "backend-2")},
 	{"a consumer fails at every message", "orders is failing", "orders: every message has failed",
-		10 * time.Second, consumes("orders", fails), false},
+		10 * time.Second, consumes("orders", fails)},
 	{"a consumer stops", "billing is without consumers", "billing: its consumer stopped",
-		35 * time.Second, consumes("billing", stops), false},
+		35 * time.Second, consumes("billing", stops)},
 	{"unread messages reach their retention", "forgotten is about to lose messages",
-		"forgotten: 1 message waiting, and the oldest expires in ", 55 * time.Second, forget, false},
-	{"an HTTP subscriber answers 500", "Subscribers did not get messages", "", 10 * time.Second, refuse, true},
+		"forgotten: 1 message waiting, and the oldest expires in ", 55 * time.Second, forget},
+	{"an HTTP subscriber answers 500", "Failed deliveries can be replayed", "", 10 * time.Second, refuse},
 }
 
 // refuse has a topic give two messages to an HTTP server that refuses them.
@@ -77,16 +76,15 @@ func refuse(t *testing.T, c *procs.Cluster, _ map[string]*consumer) func() {
 	}
 	told := func() bool {
 		return slices.ContainsFunc(overviewOf(t, c).Problems, func(p problem) bool {
-			return strings.Contains(p.Text, "lost messages: 2, ") &&
-				strings.Contains(p.Text, server.URL+" responded with 500") && strings.Contains(p.Remedy, "dead-letter queue")
+			return strings.Contains(p.Text, "failed deliveries are kept") &&
+				strings.Contains(p.Text, server.URL+" responded with 500") && strings.Contains(p.Remedy, "replay")
 		})
 	}
 	return func() {
-		eventually(t, "the URL, the status and the number of messages are told", told)
+		eventually(t, "the URL and the status are told", told)
 		server.Close()
 		_, err = topics.DeleteTopic(t.Context(), &sns.DeleteTopicInput{TopicArn: topic.TopicArn})
 		require.NoError(t, err)
-		require.True(t, told(), "a trace stays")
 	}
 }
 
@@ -147,7 +145,7 @@ func TestTheWorstIsSaidFirst(t *testing.T) {
 			require.Eventually(t, says, 3*trouble.within, 100*time.Millisecond)
 			require.Contains(t, "\n"+command(t, c, "status"), "\n"+cmp.Or(trouble.detail, trouble.says))
 			end()
-			eventually(t, "all is well afterwards", func() bool { return trouble.stays || allIsWell() })
+			eventually(t, "all is well afterwards", allIsWell)
 		})
 	}
 }

@@ -262,14 +262,19 @@ func (s *Server) applyHandles(ctx context.Context, state *requestState, record *
 		for i, entry := range entries {
 			handles[i] = entry.handle
 		}
+		if state.failure != "" {
+			return s.partitionsFor(state, record).DeleteFailed(ctx, record, handles)
+		}
 		return s.partitionsFor(state, record).Delete(ctx, record, handles)
 	}
 	changes := make([]partitions.VisibilityChange, len(entries))
 	for i, entry := range entries {
+		// A cancelled move would make the message visible at once, instead of after its backoff.
+		mayMove := entry.explicitFailure && !s.lacksDeadLetterQueue(ctx, record)
 		changes[i] = partitions.VisibilityChange{
 			Handle:       entry.handle,
 			VisibilityMs: entry.visibilityMs,
-			Failed:       entry.explicitFailure,
+			Failed:       mayMove,
 		}
 	}
 	return s.partitionsFor(state, record).ChangeVisibility(ctx, record, changes)

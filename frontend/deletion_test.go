@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -288,6 +289,10 @@ func TestAFinalDeletionDropsTheMessagesAtOnce(t *testing.T) {
 
 // Deleting a dead-letter queue does not change its sources. When it is restored, their messages move to it again.
 func TestRestoringAQueueWhoseDeadLetterQueueIsGone(t *testing.T) {
+	synctest.Test(t, restoreAQueueWhoseDeadLetterQueueIsGone)
+}
+
+func restoreAQueueWhoseDeadLetterQueueIsGone(t *testing.T) {
 	w := newWorld(t)
 	s := w.frontend(t)
 	dead := s.Create("dead")
@@ -302,10 +307,9 @@ func TestRestoringAQueueWhoseDeadLetterQueueIsGone(t *testing.T) {
 	w.restore(t, "q")
 	require.Equal(t, frontendtest.RedriveTo("dead", 1), s.Attribute(url, "RedrivePolicy"))
 	require.Equal(t, []string{"a"}, frontendtest.Bodies(s.Receive(url, "VisibilityTimeout", 0)))
-	require.Empty(t, s.Receive(url, "VisibilityTimeout", 0), "it is set aside")
-	require.NoError(t, w.Move())
-	require.Equal(t, "1", s.Attribute(url, "ApproximateNumberOfMessages"), "and comes back")
+	require.Equal(t, []string{"a"}, frontendtest.Bodies(s.Receive(url, "VisibilityTimeout", 0)), "it cannot move")
 	w.restore(t, "dead")
+	time.Sleep(targetLookupInterval)
 	require.Equal(t, []any{url}, sources())
 	require.Empty(t, s.Receive(url, "VisibilityTimeout", 0))
 	require.NoError(t, w.Move())

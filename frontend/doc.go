@@ -106,6 +106,7 @@
 //
 //	redrive_policy.go     the attributes RedrivePolicy and RedriveAllowPolicy
 //	redrive_missing.go    reports a missing dead-letter queue after all other mistakes
+//	redrive_watch.go      keeps delivering the messages whose dead-letter queue has been deleted
 //	redrive_tasks.go      StartMessageMoveTask, CancelMessageMoveTask and ListMessageMoveTasks
 //	redrive_origins.go    lists where dead letters come from
 //	redrive_retention.go  the retention of dead-letter queues that chasqui creates itself
@@ -147,6 +148,7 @@
 //	operator_move.go       finds where they move, and changes them on the way
 //	operator_caps.go       stops their moves at the cap of a destination
 //	operator_kept.go       replays or erases the deleted messages that a queue keeps
+//	operator_failed.go     lets them reach the failed deliveries that a subscription keeps
 //	caller_actor.go        names who has received or deleted a message
 //	operator_remove.go     checks and audits their removal
 //

@@ -33,6 +33,9 @@ func (s *Server) authorizeTake(ctx context.Context, c *caller, _ protocol.Reques
 // authorizeInspection authorizes actions against the current record of the request's queue. A cached record would not
 // do, because the partitions do not check the version of a scan's record.
 func (s *Server) authorizeInspection(ctx context.Context, c *caller, actions ...string) error {
+	if subscription, ok := s.subscriptionNamedBy(c); ok {
+		return s.authorizeFailed(ctx, c, subscription)
+	}
 	record, err := s.currentQueue(ctx, c)
 	if err != nil {
 		return err
@@ -50,6 +53,9 @@ func (s *Server) authorizeInspection(ctx context.Context, c *caller, actions ...
 // scanMessages handles protocol.ScanAction.
 func (s *Server) scanMessages(ctx context.Context, c *caller, req *protocol.InspectRequest) (protocol.Response, error) {
 	return serveInspection(ctx, s, c, req, func(record *catalog.Queue, request *peek.Scan) (*peek.Page, error) {
+		if catalog.BelongsToTopic(record.Name) {
+			return s.scanFailed(ctx, record, request)
+		}
 		return s.scanForOperator(ctx, record, request)
 	})
 }
@@ -57,6 +63,9 @@ func (s *Server) scanMessages(ctx context.Context, c *caller, req *protocol.Insp
 // takeMessages handles protocol.TakeAction.
 func (s *Server) takeMessages(ctx context.Context, c *caller, req *protocol.InspectRequest) (protocol.Response, error) {
 	return serveInspection(ctx, s, c, req, func(record *catalog.Queue, request *peek.Take) (*peek.Taken, error) {
+		if catalog.BelongsToTopic(record.Name) && !replaysInPlace(request) {
+			return nil, errOnlyFailed
+		}
 		c.failure = failureOfTake(request, c.nameFor(record))
 		t := &taker{
 			server: s, caller: c, actor: c.actor(protocol.TakeAction), client: s.partitionsFor(&c.requestState, record),
@@ -71,7 +80,7 @@ func serveInspection[Q, A any](ctx context.Context, s *Server, c *caller, req *p
 	serve func(*catalog.Queue, *Q) (*A, error)) (_ protocol.Response, err error) {
 	record := c.authorizedQueue
 	if record == nil {
-		record, err = s.currentQueue(ctx, c)
+		record, err = s.inspectedQueue(ctx, c)
 		if err != nil {
 			return nil, err
 		}

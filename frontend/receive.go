@@ -61,8 +61,8 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 	if err != nil {
 		return nil, err
 	}
-	// Only background workers set NoRedrive. It keeps the receive from moving messages to the dead-letter queue.
-	receive.NoRedrive = req.NoRedrive
+	// NoRedrive keeps the receive from moving messages to the dead-letter queue. Only background workers ask for that.
+	receive.NoRedrive = s.lacksDeadLetterQueue(ctx, record) || req.NoRedrive
 	state.longPoll = wait > 0
 	if state.longPoll {
 		// park counts the request as a long poll, and no longer as a request in flight. It returns false if there are
@@ -260,6 +260,9 @@ func (s *Server) deliver(record *catalog.Queue, req *protocol.ReceiveMessageRequ
 		if m.ReceivedMs != 0 {
 			received.QueueTime = time.UnixMilli(m.ReceivedMs)
 			received.LocalTime = s.host.Clock.Now()
+		}
+		if m.ReturnedMs != 0 {
+			received.ReturnedAt = time.UnixMilli(m.ReturnedMs)
 		}
 		received.MessageID = m.MessageID
 		received.ReceiptHandle = receipts.encode(partitions.Handle{Partition: partition, Handle: m.Handle()})

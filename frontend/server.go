@@ -120,6 +120,7 @@ type Server struct {
 	rates           *rates.Rates        // the rate limits of accounts; nil if there are none
 	caps            Caps                // the storage caps of queues; nil if they are unknown
 	largeResponses  largeResponses      // the queues that have recently returned large responses
+	redriveWatch    redriveWatch        // the queues whose dead-letter queues are missing
 	scrapes         atomic.Int64        // the scrapes of queue metrics in progress
 
 	// Logs, metrics and health.

@@ -53,7 +53,7 @@ func (q *workerQueues) Receive(ctx context.Context, record *catalog.Queue,
 // Delete deletes received messages, and returns the entries that failed.
 func (q *workerQueues) Delete(ctx context.Context, key metadata.QueueKey,
 	entries []protocol.DeleteEntry) ([]protocol.FailedEntry, error) {
-	return q.apply(ctx, key, "DeleteMessageBatch", queue.KindDelete, deleteEntries(entries), "")
+	return q.apply(ctx, key, "DeleteMessageBatch", queue.KindDelete, deleteEntries(entries), entries[0].Failure)
 }
 
 // ChangeVisibility sets the visibility timeouts of received messages, and returns the entries that failed.

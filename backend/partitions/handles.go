@@ -37,6 +37,21 @@ func (c *Client) Delete(ctx context.Context, record *catalog.Queue, handles []Ha
 		})
 }
 
+// DeleteFailed is Delete for messages whose delivery has failed, and which the internal queue of a subscription must
+// keep. It deletes nothing if the record is too old to say that the queue keeps them.
+func (c *Client) DeleteFailed(ctx context.Context, record *catalog.Queue, handles []Handle) ([]queue.Code, error) {
+	if record.Attributes.KeepDeleted == 0 {
+		c.records.Invalidate(record.Account, record.Name, record.Version+1)
+		return make([]queue.Code, len(handles)), ErrChanged
+	}
+	return c.executeByPartition(ctx, record, len(handles), func(i int) int { return handles[i].Partition },
+		func(command *queue.Command, i int) {
+			command.Kind = queue.KindDelete
+			command.Failed = true
+			command.Deletes = append(command.Deletes, handles[i].Handle)
+		})
+}
+
 // VisibilityChange sets the visibility timeout of a message of a queue.
 type VisibilityChange struct {
 	Handle

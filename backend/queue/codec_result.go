@@ -159,6 +159,8 @@ const (
 	loggedValues = messageValues + movedValues + keyValues + 1
 	// A compressed message has all these values, even those that are zero, and then its expanded size.
 	compressedValues = loggedValues + 1
+	// returnedValues is the same for a replayed message of a subscription, with the time of its return.
+	returnedValues = compressedValues + 1
 )
 
 // encode writes the message as an array. The decoder infers from its length which sections are present:
@@ -169,10 +171,12 @@ const (
 //	if encrypted         data key
 //	from a message log   the values of the two rows above, even if zero, and then the sequence number in the log
 //	if compressed        the values of the row above, even if zero, and then the expanded size
+//	if returned          the values of the row above, even if zero, and then returned ms
 func (m *Message) encode(w *msgpack.Writer) {
 	m.evicted.mustBeRead()
-	compressed := m.ExpandedBytes != 0
-	withLogSeq := m.LogSeq != 0 || compressed
+	returned := m.ReturnedMs != 0
+	withSize := m.ExpandedBytes != 0 || returned
+	withLogSeq := m.LogSeq != 0 || withSize
 	withOrigin := m.EarlierReceives != 0 || m.SourceARN != "" || withLogSeq
 	withKey := m.DataKey != 0 || withLogSeq
 	values := messageValues
@@ -185,7 +189,10 @@ func (m *Message) encode(w *msgpack.Writer) {
 	if withLogSeq {
 		values++
 	}
-	if compressed {
+	if withSize {
+		values++
+	}
+	if returned {
 		values++
 	}
 
@@ -211,8 +218,11 @@ func (m *Message) encode(w *msgpack.Writer) {
 	if withLogSeq {
 		w.Uint64(m.LogSeq)
 	}
-	if compressed {
+	if withSize {
 		w.Uint64(uint64(m.ExpandedBytes))
+	}
+	if returned {
+		w.Int64(m.ReturnedMs)
 	}
 }
 
@@ -323,7 +333,7 @@ func decodeCodes(r *msgpack.Reader) []Code {
 }
 
 func (m *Message) decode(r *msgpack.Reader) {
-	values := r.ArrayLen(compressedValues)
+	values := r.ArrayLen(returnedValues)
 	r.BytesInto(m.MessageID[:])
 	m.Seq = r.Uint64()
 	m.Receive = r.Uint32()
@@ -344,13 +354,19 @@ func (m *Message) decode(r *msgpack.Reader) {
 		m.SourceARN = r.String(NameBytesMax)
 		m.DataKey = r.Uint64()
 		m.LogSeq = r.Uint64()
-		if values == compressedValues {
+		if values >= compressedValues {
 			m.ExpandedBytes = int(r.UintMax(compressedBit - 1))
-			if m.ExpandedBytes == 0 {
-				r.Fail("a compressed message without a size")
-			}
-		} else if m.LogSeq == 0 {
+		}
+		if values == returnedValues {
+			m.ReturnedMs = r.Int64()
+		}
+		switch {
+		case values == loggedValues && m.LogSeq == 0:
 			r.Fail("a message of a log without a number")
+		case values == compressedValues && m.ExpandedBytes == 0:
+			r.Fail("a compressed message without a size")
+		case values == returnedValues && m.ReturnedMs == 0:
+			r.Fail("a returned message without a time")
 		}
 		return
 	}

@@ -149,6 +149,8 @@ type Message struct {
 	// ReceivedMs is the replicated time of the receive, and so is the same for all messages of a result. It is set only on
 	// the queue of an SNS subscription. Otherwise it is 0.
 	ReceivedMs int64
+	// ReturnedMs is set only on such a queue too. It is when an operator has replayed the message, or 0.
+	ReturnedMs int64
 	// EarlierReceives is how often the message was received in other queues before it moved here. SourceARN names the
 	// queue that it came from.
 	EarlierReceives uint32

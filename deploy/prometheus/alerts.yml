@@ -253,3 +253,8 @@ groups:
         expr: sum by (installation) (increase(chasqui_topic_undelivered_total{outcome="lost"}[15m])) > 0
         labels: {severity: customer}
         annotations: {summary: "{{ $value | printf \"%.0f\" }} topic messages were lost in 15 minutes, because subscribers did not accept them."}
+
+      - alert: TopicDeliveriesFailed
+        expr: sum by (installation) (increase(chasqui_topic_undelivered_total{outcome="kept"}[15m])) > 0
+        labels: {severity: customer}
+        annotations: {summary: "{{ $value | printf \"%.0f\" }} deliveries of topic messages failed in 15 minutes, and are kept for a replay."}

@@ -450,6 +450,17 @@ tests:
         exp_samples: [{labels: '{alertname="TopicMessagesLost",severity="customer"}', value: 1}]
       - {eval_time: 25m, expr: *firing}
 
+  - name: a subscription keeps a failed delivery
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_topic_undelivered_total{installation="shop",host="frontend-1",outcome="kept"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="TopicDeliveriesFailed",severity="customer"}', value: 1}]
+      - {eval_time: 25m, expr: *firing}
+
   - name: two hosts show a partition, and it counts once
     interval: 1m
     input_series:

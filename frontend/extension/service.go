@@ -139,6 +139,8 @@ type Topics interface {
 	// TopicNamed returns the record that the ARN of a topic stands for, or its name in an account. The result is zero if
 	// the text is neither.
 	TopicNamed(account, text string) queue.Target
+	// SubscriptionNamed returns the record that the ARN of a subscription stands for. It is zero for any other text.
+	SubscriptionNamed(text string) queue.Target
 	// Describe returns the archive and the subscriptions of the topic with this record.
 	Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error)
 }

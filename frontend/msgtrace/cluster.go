@@ -47,6 +47,7 @@ type Topic struct {
 type Subscription struct {
 	// Record is the internal queue in which messages wait for the subscriber.
 	Record *catalog.Queue
+	ARN    string
 	// Subscriber is the name of its queue, or the host of an HTTP server. Queue is zero for a server.
 	Subscriber        string
 	Queue, DeadLetter queue.Target

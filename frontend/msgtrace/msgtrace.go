@@ -74,6 +74,8 @@ type Copy struct {
 	Place   string `json:"place"`
 	Account string `json:"account,omitempty"`
 	Queue   string `json:"queue,omitempty"`
+	// Subscription is set for a failed delivery. It is the ARN by which a replay names the subscription.
+	Subscription string `json:"subscription,omitempty"`
 	// Status says for people what has become of the copy, and who has done that.
 	Status string `json:"status"`
 	// The message has no receipt handle. In the archive of a topic, its State is Archived.

@@ -40,10 +40,16 @@ type place struct {
 	// view is set for the archive and the subscriptions of a topic. since is the beginning of an archive.
 	view  func(m *peek.Message) bool
 	since time.Time
+	// failedOf is the ARN of a subscription if the place has only its failed deliveries.
+	failedOf string
 }
 
 func (p *place) isQueue() bool   { return p.view == nil }
 func (p *place) isArchive() bool { return !p.since.IsZero() }
+
+// ManageActions returns the permissions on a topic with which a caller can redirect the messages of its subscriptions.
+// So that caller may also read their failed deliveries, and replay them.
+func ManageActions() []string { return []string{"Subscribe", "SetSubscriptionAttributes"} }
 
 // plan has the places of a search, in the order in which they are visited.
 type plan struct {
@@ -147,10 +153,16 @@ func (p *plan) addTopic(ctx context.Context, record *catalog.Queue) error {
 			Target: queue.Target{Account: sub.Record.Account, Name: sub.Record.Name}, label: label, view: sub.View,
 			guard: sub.Queue, actions: []string{"ReceiveMessage"}, alias: alias(label),
 		}
-		if sub.Queue.Name == "" { // with these permissions, the caller could redirect the server's messages
-			waiting.guard, waiting.actions = target, []string{"Subscribe", "SetSubscriptionAttributes"}
+		if sub.Queue.Name == "" {
+			waiting.guard, waiting.actions = target, ManageActions()
 		}
 		p.places = append(p.places, waiting)
+		if sub.Record.Attributes.KeepDeleted > 0 { // the queue's consumers must not see what its policy has rejected
+			failed := waiting
+			failed.guard, failed.actions, failed.failedOf = target, ManageActions(), sub.ARN
+			failed.alias = alias("the failed deliveries of " + label)
+			p.places = append(p.places, failed)
+		}
 		p.subscriptions = append(p.subscriptions, sub.Record.Name)
 	}
 	for _, sub := range subscriptions {

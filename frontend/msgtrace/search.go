@@ -130,12 +130,16 @@ func (s *Search) step(ctx context.Context) error {
 	record := s.record
 	switch s.cursor.Stage {
 	case stageWaiting:
+		if at.failedOf != "" {
+			s.nextStage()
+			return nil
+		}
 		if s.cursor.Scan == "" && !s.cursor.AsText {
 			s.page.Searched = append(s.page.Searched, at.label)
 		}
 		return s.scan(ctx, at, record, "")
 	case stageDeleted:
-		if record.Attributes.KeepDeleted > 0 {
+		if record.Attributes.KeepDeleted > 0 && (at.isQueue() || at.failedOf != "") {
 			return s.scan(ctx, at, record, peek.Deleted)
 		}
 		s.noteUnkept(at, record)
@@ -197,7 +201,10 @@ func (s *Search) noteUnkept(at *place, record *catalog.Queue) {
 // scan searches one page of the waiting or the deleted messages of a place.
 func (s *Search) scan(ctx context.Context, at *place, record *catalog.Queue, state peek.State) error {
 	what := "the messages in"
-	if state == peek.Deleted {
+	switch {
+	case at.failedOf != "":
+		what = "the failed deliveries of"
+	case state == peek.Deleted:
 		what = "the deleted messages of"
 	}
 	found, progress, err := s.matches(ctx, at, record, state)
@@ -309,6 +316,8 @@ func (s *Search) addCopy(ctx context.Context, at *place, m peek.Message) {
 		s.trace(ctx, at, m.Address.ID)
 	case at.isArchive():
 		found.State, found.Status = Archived, Archived
+	case at.failedOf != "":
+		found.Subscription, found.Status = at.failedOf, "failed and kept: "+m.Failure
 	default:
 		found.Status = "not delivered yet"
 	}

@@ -219,6 +219,8 @@ type ReceivedMessage struct {
 	// QueueTime and LocalTime are the time of the receive, by the queue's replicated clock and by the frontend's own
 	// clock. They are set only for the internal queues of SNS subscriptions, and are not sent to clients.
 	QueueTime, LocalTime time.Time
+	// ReturnedAt is set only there too. It is when an operator has sent a failed delivery again, by the queue's clock.
+	ReturnedAt time.Time
 }
 
 // ReceiveMessageResponse is the response of ReceiveMessage.
@@ -263,7 +265,12 @@ func (r *ReceiveMessageResponse) write(w responseWriter) {
 }
 
 // DeleteEntry names a message to delete. ID identifies the entry within its batch; DeleteMessage does not use it.
-type DeleteEntry struct{ ID, ReceiptHandle string }
+type DeleteEntry struct {
+	ID, ReceiptHandle string
+	// Failure, unless it is "", says why a subscriber did not get the message, which its subscription then keeps. Only
+	// push delivery sets it, to the same text for all entries of a batch.
+	Failure string
+}
 
 // DeleteMessageRequest deletes one message.
 type DeleteMessageRequest struct {

@@ -259,13 +259,14 @@ func failATopic(t *testing.T, row errorRow, suffix string) {
 	if row.fate == final {
 		require.Equal(t, [][]string{nil, {"m"}, nil}, got)
 		require.Empty(t, waiting)
-		require.Contains(t, w.Shown(health.TopicLost), second)
+		require.Contains(t, w.Shown(health.TopicKept), second)
 		return
 	}
 	require.Equal(t, [][]string{{"m"}, nil, {"m"}}, got)
 	require.ElementsMatch(t, []string{first, second}, waiting)
 	require.Empty(t, w.Shown(health.DeliveryWaits))
 	require.Empty(t, w.Shown(health.TopicLost))
+	require.Empty(t, w.Shown(health.TopicKept))
 }
 
 // failAPushAndASource has a push fail to receive, another fail to delete, and a source fail to store.

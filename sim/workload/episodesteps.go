@@ -52,7 +52,7 @@ func (e *episode) missingTarget() {
 	}
 }
 
-// missingDead: the dead letters wait in their queue, and go to the next dead-letter queue.
+// missingDead: messages without a dead-letter queue are delivered again, and go to the next dead-letter queue.
 func (e *episode) missingDead() {
 	e.mayBeFIFO()
 	dead := e.make("dead")
@@ -62,6 +62,9 @@ func (e *episode) missingDead() {
 	bodies := e.put(source, 2)
 	for range 5 {
 		e.peer(source)
+	}
+	if gone && len(bodies) > 0 {
+		e.until("a message whose dead-letter queue is missing", func() bool { return len(e.peer(source)) > 0 })
 	}
 	dead = e.make("next")
 	e.do("SetQueueAttributes", setAttributesRequest{QueueURL: source,

@@ -51,7 +51,11 @@ var drills = map[string]func(*drill.Drill){
 	"subscriber-deleted fifo":       subscriberDeleted("q.fifo", "", drill.ByContent, "--group g"),
 	"subscriber-deleted leaderless": subscriberDeleted("q", "-a ChasquiReplication=leaderless", "", ""),
 	"subscriber-deleted once":       subscriberDeleted("q", "-a ChasquiDelivery=atMostOnce", "", ""),
+	"topic-kept":                    deliveriesKept,
 	"secret-lost":                   secretLost,
+
+	"dead-letter-queue-missing":            deadLetterQueueMissing(""),
+	"dead-letter-queue-missing leaderless": deadLetterQueueMissing("-a ChasquiReplication=leaderless"),
 
 	"sends-deduplicated":       oneDeduplicationID("queue create", "msg send"),
 	"sends-deduplicated topic": oneDeduplicationID("topic create", "topic publish"),

@@ -311,6 +311,9 @@ func subscriberRefuses(flags, command, arguments string) func(*drill.Drill) {
 		d.Run("queue create q -a MaximumMessageSize=1024")
 		d.Run("topic create news")
 		d.Run("topic subscribe news q " + flags)
+		if flags == "" { // the subscription would keep what its queue rejects
+			d.Run("queue delete q --admin --final --yes")
+		}
 		d.Repeat("a publisher", func(context.Context) {
 			d.Said("topic publish news " + strings.Repeat("x", 2000))
 			time.Sleep(drill.Step)

@@ -125,7 +125,7 @@ func TestTheAdviceForASlowPushNamesItsTimeout(t *testing.T) {
 }
 
 func TestTheAdviceForADeletedDeadLetterQueueRestoresIt(t *testing.T) {
-	drill.Run(t, "delivery-waits", func(d *drill.Drill) {
+	drill.Run(t, "dead-letter-queue-missing", func(d *drill.Drill) {
 		d.Dev("")
 		d.Run("queue create q --dlq dead --max-receives 1 -a VisibilityTimeout=1")
 		d.Run("queue delete dead")

@@ -55,7 +55,7 @@ func TestANewQueueDoesNotGetWhatWasKeptForADeletedOne(t *testing.T) {
 }
 
 func TestADeletedQueueWithoutSpaceStopsNoPublisher(t *testing.T) {
-	drill.Run(t, "topic-lost", func(d *drill.Drill) {
+	drill.Run(t, "topic-kept", func(d *drill.Drill) {
 		const plenty, low = 1 << 40, 64 << 20
 		d.Free.Store(plenty)
 		d.Dev("")
@@ -66,10 +66,9 @@ func TestADeletedQueueWithoutSpaceStopsNoPublisher(t *testing.T) {
 		d.Run("topic publish t kept")
 		d.Free.Store(low)
 		time.Sleep(time.Minute)
-		d.Run("topic publish t lost")
+		d.Run("topic publish t rejected")
 		d.Appears()
 		d.Says("reached the limit of what it keeps")
-		d.Ended = true // a loss is shown for a day
 
 		d.Run("queue create live")
 		d.Run("topic subscribe t live --raw")
@@ -78,6 +77,12 @@ func TestADeletedQueueWithoutSpaceStopsNoPublisher(t *testing.T) {
 		d.Run("queue restore gone")
 		received := d.Run("msg receive gone -n 10 --delete")
 		require.Contains(d, received, "kept")
-		require.NotContains(d, received, "lost")
+		require.NotContains(d, received, "rejected")
+
+		d.Free.Store(plenty)
+		d.Follow(`msg replay \S+`, "--yes")
+		time.Sleep(drill.Step)
+		require.Contains(d, d.Run("msg receive gone -n 10 --delete"), "rejected")
+		d.Ends()
 	})
 }

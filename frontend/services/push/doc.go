@@ -18,6 +18,6 @@
 // A poison message must not delay other messages (pace.go, parked.go), and a slow server must not delay other queues
 // (memory.go). A backlog is received and deleted in batches (backlog.go).
 //
-// Read queue.go first, then request.go and lambda.go for the two formats, and feed.go and deadletter.go for
-// subscriptions.
+// Read queue.go first, then request.go and lambda.go for the two formats, and feed.go, deadletter.go and failed.go
+// for subscriptions.
 package push

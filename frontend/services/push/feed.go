@@ -78,12 +78,15 @@ func (q *queue) deliver(ctx context.Context, record *catalog.Queue, messages []p
 // settle deletes messages of a topic or puts them off, as their fates say.
 func (q *queue) settle(ctx context.Context, messages []protocol.ReceivedMessage, fates []Disposition, until time.Time) {
 	var letters []DeadLetter
-	var taken, kept, dead []protocol.ReceivedMessage
+	var taken, kept, dead, givenUp []protocol.ReceivedMessage
+	var failures []string
 	var waits []time.Duration
 	for i, fate := range fates {
 		switch {
 		case fate.DeadLetter != nil:
 			dead, letters = append(dead, messages[i]), append(letters, fate.DeadLetter)
+		case fate.Failure != "":
+			givenUp, failures = append(givenUp, messages[i]), append(failures, fate.Failure)
 		case fate.RetryAfter == 0:
 			taken = append(taken, messages[i])
 		default:
@@ -93,6 +96,7 @@ func (q *queue) settle(ctx context.Context, messages []protocol.ReceivedMessage,
 	}
 	q.putOff(ctx, kept, waits)
 	q.delete(ctx, taken, until)
+	q.deleteFailed(ctx, givenUp, failures, until)
 	q.deadLetter(ctx, dead, letters, until)
 }
 

@@ -78,11 +78,13 @@ type Topics interface {
 	// SealPassword encrypts the password of a subscriber, if an earlier release has stored it in plain text.
 	SealPassword(ctx context.Context, queue *catalog.Queue) error
 	// Overdue reports whether a message for an HTTP server is about to expire. GiveUp is Deliver for such messages if the
-	// server cannot take them now: they go to the dead-letter queue, or are counted as lost.
+	// server cannot take them now: they go to the dead-letter queue, or are kept as failed deliveries.
 	Overdue(m *protocol.ReceivedMessage) bool
 	GiveUp(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage) ([]Disposition, error)
 	// ReportExpired tells operators of the messages that have expired in any subscription.
 	ReportExpired(ctx context.Context) error
+	// ReportFailed tells operators of the failed deliveries that a subscription keeps, and reports whether it has any.
+	ReportFailed(ctx context.Context, queue *catalog.Queue) (found bool, err error)
 }
 
 // Post sends a request to the HTTP server of a queue, and returns the status of the answer.
@@ -98,10 +100,12 @@ type Disposition struct {
 	// NotAnAttempt says that the subscriber has not got the message, and that another receive would count against it.
 	// So the message is held for the next attempt.
 	NotAnAttempt bool
-	// Throttled says that the message waits for a limit, which holds at every frontend.
+	// Throttled says that the message waits for a limit, or for something else that holds at every frontend.
 	Throttled bool
 	// DeadLetter, unless it is nil, begins when the message is deleted.
 	DeadLetter DeadLetter
+	// Failure, unless it is "", says why the delivery has failed for good. The delete then keeps the message.
+	Failure string
 }
 
 // Catalog says which queues and hosts there are. *metadata.Client implements it.
@@ -240,7 +244,7 @@ func (p *Pusher) start(ctx context.Context, key dutyKey, c claim, queues map[dut
 		return d
 	}
 	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: make(chan struct{}, 1),
-		deadTurn: make(chan struct{}, 1)}
+		deadTurn: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
 	if isFeed(key.Name) {
 		q.room = p.feedMemory
 	}

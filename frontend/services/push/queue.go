@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"chasqui/backend/partitions"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -25,8 +24,6 @@ const (
 	awaitTime = 20 * time.Second
 	// pause is the wait after an attempt that has failed, or has brought nothing.
 	pause = time.Second
-	// lookupTimeout bounds the lookup of the dead-letter queue. Pushes must go on while the catalog is unavailable.
-	lookupTimeout = 300 * time.Millisecond
 	// batchMax is the largest number of messages of one receive.
 	batchMax = 10
 	// overheadBytes is the memory that a message takes besides its body and attributes.
@@ -43,6 +40,7 @@ type queue struct {
 
 	ended    chan struct{} // has room for one: a request has ended
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
+	failed   chan struct{} // has room for one: a subscription has kept a failed delivery
 	next     time.Time     // when a subscriber with a limited rate may get more; only run uses it
 	sealAt   time.Time     // when sealPassword may try again; only run uses it
 	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
@@ -51,9 +49,7 @@ type queue struct {
 	backlogged bool
 	// probation counts the receives with messages that still need a rehearsal; only run uses it.
 	probation int
-	// lacksTarget says that the dead-letter queue did not exist at the time lookedUp; only run uses them.
-	lacksTarget bool
-	lookedUp    time.Time
+	watching  sync.Once // begins watchFailed
 
 	mu           sync.Mutex // guards the fields below
 	pace         pace
@@ -123,6 +119,9 @@ func (q *queue) step(ctx, lasting context.Context) error {
 		return err
 	}
 	q.follows(record)
+	if record.Attributes.PushFormat == catalog.PushTopic && record.Attributes.KeepDeleted > 0 {
+		q.beginWatching()
+	}
 	if record.Attributes.PushUrl == "" { // push was switched off, and the next round ends this loop
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
@@ -382,7 +381,7 @@ func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([
 	request := &protocol.ReceiveMessageRequest{
 		MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
 		SystemAttributeNames: []string{"All"}, MessageAttributeNames: []string{"All"},
-		NoRedrive: q.spares(ctx, record),
+		NoRedrive: spares(record),
 	}
 	if isRecognised(record) {
 		request.VisibilityTimeout = protocol.Some(int64(holdOf(record) / time.Second))
@@ -401,19 +400,9 @@ func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([
 }
 
 // spares reports whether only a failed request makes a dead letter, and no receive. Otherwise receives that are lost
-// with their answer or their frontend would do so. If the dead-letter queue is missing, a failed message returns at
-// once, and a receive that spared it would push it without a pause.
-func (q *queue) spares(ctx context.Context, record *catalog.Queue) bool {
-	if forwards := record.Attributes.PushFormat == catalog.PushSQS; forwards || record.Attributes.RedrivePolicy == "" {
-		return forwards
-	}
-	if target := partitions.RedriveOf(record).Target; target.Name != "" && node.Since(q.host.Clock, q.lookedUp) >= pause {
-		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-		defer cancel()
-		_, err := q.records.Queue(ctx, target.Account, target.Name)
-		q.lookedUp, q.lacksTarget = q.host.Clock.Now(), errors.Is(err, metadata.ErrNoSuchQueue)
-	}
-	return !q.lacksTarget
+// with their answer or their frontend would do so.
+func spares(record *catalog.Queue) bool {
+	return record.Attributes.PushFormat == catalog.PushSQS || record.Attributes.RedrivePolicy != ""
 }
 
 // push sends messages in one request. Then it deletes those that are done, and puts the others off.
@@ -504,13 +493,19 @@ func (q *queue) attempt(ctx context.Context, record *catalog.Queue, messages []p
 // delete removes messages that the server has taken. If it fails until their visibility timeout ends, they are pushed
 // again, and ok is false.
 func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage, until time.Time) (ok bool) {
+	return q.deleteAs(ctx, messages, "", until)
+}
+
+// deleteAs is delete with a protocol.DeleteEntry.Failure.
+func (q *queue) deleteAs(ctx context.Context, messages []protocol.ReceivedMessage, failure string,
+	until time.Time) (ok bool) {
 	if len(messages) == 0 {
 		return true
 	}
 	var entries []protocol.DeleteEntry
 	for i := range messages {
 		entries = append(entries, protocol.DeleteEntry{ID: strconv.Itoa(i),
-			ReceiptHandle: messages[i].ReceiptHandle})
+			ReceiptHandle: messages[i].ReceiptHandle, Failure: failure})
 	}
 	for {
 		failed, err := q.queues.Delete(ctx, q.key, entries)

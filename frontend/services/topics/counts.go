@@ -24,6 +24,12 @@ func (s *Service) countFailed(sub *subscription, messages int, deadLetter, reaso
 	}
 }
 
+// countKept records that a subscription keeps a failed delivery.
+func (s *Service) countKept(sub *subscription) {
+	s.undelivered.counts.Of(messageKept).Add(1)
+	s.count(sub, backend.Deliveries{Lost: 1}) // it has reached no dead-letter queue
+}
+
 // watchAudience counts a published message for the notice health.TopicUnheard.
 func (s *Service) watchAudience(t *topic, m *published) {
 	drop := drops.Drop{Cause: "the topic has no confirmed subscription"}

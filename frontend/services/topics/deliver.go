@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -123,6 +124,15 @@ func (s *Service) authorizedQueue(ctx context.Context, source sns.ARN, to queue.
 	}
 	return nil, apierror.New(apierror.AccessDenied,
 		"its policy does not allow "+source.String()+" to send (Principal "+policy.ServiceOfTopics+")")
+}
+
+// refusalOfPolicy returns why the policy of a queue denies the topic of a subscription, or "" if it is not known to.
+func (s *Service) refusalOfPolicy(ctx context.Context, sub *subscription, to queue.Target) string {
+	_, err := s.authorizedQueue(ctx, sub.arn.OfTopic(), to)
+	if denial, ok := errors.AsType[*apierror.Error](err); ok && denial.Kind == apierror.AccessDenied {
+		return "queue " + to.Name + " responded: " + denial.Message
+	}
+	return ""
 }
 
 // PolicyAllows reports whether the policy of a queue lets a topic send. The frontend must check signatures.

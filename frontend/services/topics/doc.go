@@ -19,6 +19,7 @@
 //	deleted.go            delivers to a deleted queue while it can be restored
 //	gone.go               skips the subscriptions whose queues are gone for good
 //	promise.go            limits retries to what the delivery guarantee of a subscriber's queue allows
+//	failed.go             keeps the messages that neither the subscriber nor a dead-letter queue takes
 //	expiry.go             gives messages up before they expire, or counts them
 //	redrive.go            delivers the messages that are redriven from a dead-letter queue
 //	archive.go            keeps the messages of a FIFO topic for its ArchivePolicy

@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -22,7 +23,7 @@ func (s *Service) expiresSoon(m *protocol.ReceivedMessage) bool { return isNearR
 
 // hasWaitedTooLong is expiresSoon for a message that may be replayed. Its time in the archive does not count.
 func (s *Service) hasWaitedTooLong(m *published) bool {
-	if m.replayedAt.IsZero() {
+	if m.replayedAt.IsZero() || m.wasKept() {
 		return s.expiresSoon(m.received)
 	}
 	return isNearRetention(s.queueTime(m.received).Sub(m.replayedAt))
@@ -32,9 +33,10 @@ func isNearRetention(age time.Duration) bool {
 	return age > (retentionSeconds-expiryMarginSeconds)*time.Second && age < 2*retentionSeconds*time.Second
 }
 
-// ageOf returns how long a message has waited for its subscriber.
+// ageOf returns how long a message has waited for its subscriber. For a failed delivery that was sent again, the wait
+// and the retention have begun again.
 func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
-	sent := sentTime(m)
+	sent := cmp.Or(m.ReturnedAt, sentTime(m))
 	if sent.IsZero() {
 		return 0
 	}

@@ -139,19 +139,21 @@ func (s *Service) sendOrEnqueue(
 	if isQueue {
 		p = s.subscriberPromise(quick, sub)
 	}
-	if p.missing && sub.dropsIfGone != (metadata.QueueKey{}) {
+	isGone := p.missing && sub.dropsIfGone != (metadata.QueueKey{})
+	if isGone {
 		t.audience.outdated.Store(true)
 	}
 	if isQueue && p.allowsDirectSend() {
 		left = nil
 		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), p, messages)
 		for i, outcome := range outcomes {
-			if outcome.retryable() || outcome == outcomeRejected && sub.settings[subscriptionDeadLetter] != "" {
-				left = append(left, messages[i])
-			} else if outcome == outcomeRejected {
-				s.countFailed(sub, 1, "", reason)
-			} else {
+			switch {
+			case outcome == outcomeDelivered:
 				s.count(sub, backend.Deliveries{Delivered: 1})
+			case outcome == outcomeRejected && isGone:
+				s.countFailed(sub, 1, "", reason)
+			default: // a rejected message too, because only the internal queue can keep it
+				left = append(left, messages[i])
 			}
 		}
 	}
@@ -385,8 +387,10 @@ func (s *Service) Deliver(
 		case err != nil:
 			outcomes[i] = s.retryLater(&messages[i], err)
 			unreadable[group] = outcomes[i]
+		case m.wasKept() && sub.isPending():
+			outcomes[i] = s.keepFailed(ctx, sub, "the subscription is not confirmed")
 		case m.kind == "" && sub.isPending():
-		case !wanted, m.kind == "" && record.FIFO && !m.redriven && !sub.matches(m): // FIFO topics filter on delivery
+		case !wanted, m.kind == "" && record.FIFO && !m.hasReturned() && !sub.matches(m): // FIFO topics filter on delivery
 			s.count(sub, backend.Deliveries{Filtered: 1})
 		case m.kind == "" && sub.settings[subscriptionProtocol] == protocolSQS:
 			batch, indexes = append(batch, m), append(indexes, i)
@@ -409,8 +413,8 @@ func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disp
 // expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
 const expiryMarginSeconds = 60 * 60
 
-// deadLetter sends a message to the dead-letter queue of a subscription. Without such a queue the message is dropped.
-// reason says why delivery failed.
+// deadLetter sends a message to the dead-letter queue of a subscription. If none takes it, the subscription keeps it
+// (failed.go). reason says why delivery failed.
 func (s *Service) deadLetter(ctx context.Context, sub *subscription, m *published, reason string) push.Disposition {
 	return s.deadLetters(ctx, sub, []*published{m}, reason)[0]
 }
@@ -419,17 +423,28 @@ func (s *Service) deadLetter(ctx context.Context, sub *subscription, m *publishe
 func (s *Service) deadLetters(
 	ctx context.Context, sub *subscription, messages []*published, reason string,
 ) []push.Disposition {
+	if err := s.noteReplayFailed(ctx, sub, messages); err != nil {
+		return sameFate(messages, push.Disposition{RetryAfter: deadLetterRetry, Cause: err})
+	}
 	fates := make([]push.Disposition, len(messages))
-	target, err := deadLetterOf(sub.settings[subscriptionDeadLetter])
-	if err != nil {
-		s.countFailed(sub, len(messages), "", reason)
+	target := sub.deadLetterQueue()
+	if target.Name == "" {
+		for i := range fates {
+			fates[i] = s.keepFailed(ctx, sub, reason)
+		}
 		return fates
 	}
-	const includeDeleted = true
+	includeDeleted := !s.keepsFailed() // a deleted queue keeps them only while it can be restored
 	p := s.promiseOf(ctx, target, includeDeleted)
-	p.failure, _, _ = strings.Cut(reason, ` "`) // the error for a malformed response quotes it
+	p.failure = withoutQuote(reason)
 	if p.atMostOnce {
+		// Such a dead letter is deleted before it is sent, and can then no longer be kept.
+		refusal := s.refusalOfPolicy(ctx, sub, target)
 		for i, m := range messages {
+			if refusal != "" {
+				fates[i] = s.keepFailed(ctx, sub, reason+"; dead-letter "+refusal)
+				continue
+			}
 			fates[i].DeadLetter = &onceLetter{Service: s, sub: sub, m: m, to: target, promise: p, reason: reason,
 				expires: s.host.Clock.Now().Add(retentionSeconds * time.Second)}
 		}
@@ -439,7 +454,7 @@ func (s *Service) deadLetters(
 	for i, outcome := range outcomes {
 		switch {
 		case outcome == outcomeRejected:
-			s.countFailed(sub, 1, "", reason+"; dead-letter "+refusal)
+			fates[i] = s.keepFailed(ctx, sub, reason+"; dead-letter "+refusal)
 		case outcome.retryable():
 			fates[i] = push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
 			fates[i].Throttled = outcome == outcomeThrottled
@@ -575,5 +590,5 @@ func (s *Service) post(
 	case m.kind != "":
 		return push.Disposition{}
 	}
-	return s.deadLetter(ctx, sub, m, reason)
+	return s.failOrRetry(ctx, sub, m, reason)
 }

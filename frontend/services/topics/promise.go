@@ -107,7 +107,12 @@ func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*
 				fates[i].RetryAfter = min(fates[i].RetryAfter, dedupRetryMax)
 			}
 		default:
-			if fates[i] = s.deadLetter(ctx, sub, m, reason); sub.record.FIFO {
+			giveUp := s.failOrRetry
+			if p.missing || p.atMostOnce { // another attempt would be in vain, or is not allowed
+				giveUp = s.deadLetter
+			}
+			fates[i] = giveUp(ctx, sub, m, reason)
+			if sub.record.FIFO {
 				blockedFor[m.GroupID] = fates[i].RetryAfter
 			}
 		}

@@ -154,10 +154,11 @@ func feedAtMostOnce(t *testing.T, topicName, name, fault string) {
 	time.Sleep(5 * time.Minute)
 	require.Equal(t, []string{"m"}, frontendtest.Bodies(c.Receive(url)))
 	if fault == "refusals" {
-		require.Empty(t, w.Shown(health.TopicLost))
+		require.Empty(t, w.Shown(health.TopicKept))
 	} else {
-		require.Contains(t, fmt.Sprint(w.Shown(health.TopicLost)), "may have received the message")
+		require.Contains(t, fmt.Sprint(w.Shown(health.TopicKept)), "may have received the message")
 	}
+	require.Empty(t, w.Shown(health.TopicLost))
 }
 
 func TestTheBacklogOfAThrottledServerDoesNotExpire(t *testing.T) {

@@ -54,6 +54,12 @@ type published struct {
 	err    error
 }
 
+// wasKept reports whether the message is a failed delivery that an operator has sent again.
+func (m *published) wasKept() bool { return m.received != nil && !m.received.ReturnedAt.IsZero() }
+
+// hasReturned reports whether the message was meant for the subscriber before, so that no filter applies to it again.
+func (m *published) hasReturned() bool { return m.redriven || m.wasKept() }
+
 // publish answers Publish.
 func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest) (protocol.Response, error) {
 	t, err := s.presentTopic(ctx, c)

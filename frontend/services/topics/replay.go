@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
@@ -49,6 +51,12 @@ type replayState struct {
 	UndeliveredMs int64
 	// Begun says that the seek is done.
 	Begun bool
+
+	// The remaining fields are set from feature.KeptFailures on. Failed says that the delivery of a replayed message has
+	// failed for good.
+	Failed bool `json:",omitempty"`
+	// MissedBefore is how many messages of the subscription had expired unread when the policy was set.
+	MissedBefore *uint64 `json:",omitempty"`
 }
 
 // replay is the latest replay of a subscription.
@@ -130,8 +138,18 @@ func (s *Service) planReplay(ctx context.Context, t *topic, sub *subscription, t
 	}
 
 	state := replayState{RequestedMs: now.UnixMilli(), UndeliveredMs: now.UnixMilli()}
+	if s.keepsFailed() {
+		state.MissedBefore = new(uint64)
+	}
 	if sub == nil {
 		return state, nil
+	}
+	if state.MissedBefore != nil {
+		stats, err := s.partitions.OneQueue(ctx, sub.record)
+		if err != nil {
+			return replayState{}, err
+		}
+		*state.MissedBefore = stats.Missed
 	}
 	// A seek discards the messages that wait for the subscriber. That loses those which it does not read again.
 	for partition := range sub.record.Slots {
@@ -211,16 +229,38 @@ func (s *Service) seekToReplay(ctx context.Context, arn sns.ARN) error {
 	if err := s.partitions.Seek(ctx, record, sub.replay.policy.Start.UnixMilli()); err != nil {
 		return err
 	}
-	return s.changeSettings(ctx, arn, func(present settings) error {
-		isSame := present[subscriptionReplayState] == sub.settings[subscriptionReplayState] &&
-			present[subscriptionReplay] == sub.settings[subscriptionReplay]
-		if !isSame { // the request that has replaced the replay does its own seek
+	return s.changeReplay(ctx, sub, func(state *replayState) { state.Begun = true })
+}
+
+// changeReplay changes the stored state of a subscription's replay, unless another request has replaced or stopped that
+// replay meanwhile.
+func (s *Service) changeReplay(ctx context.Context, sub *subscription, change func(*replayState)) error {
+	return s.changeSettings(ctx, sub.arn, func(present settings) error {
+		r, err := present.replay()
+		if err != nil || r == nil {
+			return err
+		}
+		if r.RequestedMs != sub.replay.RequestedMs || present[subscriptionReplay] != sub.settings[subscriptionReplay] {
 			return nil
 		}
-		state := sub.replay.replayState
-		state.Begun = true
-		return present.setReplayState(state)
+		change(&r.replayState)
+		return present.setReplayState(r.replayState)
 	})
+}
+
+// noteReplayFailed stores that a replay has failed, if one of the messages belongs to it. The subscriber will not get
+// them. They must stay in the subscription until this has succeeded, or the replay would seem complete.
+func (s *Service) noteReplayFailed(ctx context.Context, sub *subscription, messages []*published) error {
+	isOfReplay := func(m *published) bool { return !m.replayedAt.IsZero() && !m.wasKept() }
+	if !s.keepsFailed() || !slices.ContainsFunc(messages, isOfReplay) || sub.replay.Failed {
+		return nil
+	}
+	err := s.changeReplay(metadata.WithActor(ctx, nil), sub, func(state *replayState) { state.Failed = true })
+	if err != nil {
+		return fmt.Errorf("cannot store that a replay has failed: %w", err)
+	}
+	sub.replay.Failed = true
+	return nil
 }
 
 // replayStatus returns the ReplayStatus of a subscription that has a ReplayPolicy.
@@ -243,6 +283,39 @@ func (s *Service) replayStatus(ctx context.Context, sub *subscription) (string, 
 	case len(waiting) > 0:
 		return replayInProgress, nil
 	}
+	return s.replayOutcome(ctx, sub)
+}
+
+// replayOutcome returns the ReplayStatus of a replay of which no message waits any more.
+func (s *Service) replayOutcome(ctx context.Context, sub *subscription) (string, error) {
+	// The last message may have failed since the caller has read the record.
+	record, err := s.catalog.GetQueue(ctx, sub.record.Account, sub.record.Name)
+	if errors.Is(err, metadata.ErrNoSuchQueue) {
+		return "", errNoSubscription
+	}
+	if err != nil {
+		return "", err
+	}
+	latest, err := s.subscriptionOf(record)
+	switch {
+	case err != nil:
+		return "", err
+	case latest.replay.RequestedMs != sub.replay.RequestedMs:
+		return replayPending, nil // another replay has just been requested
+	case latest.replay.Failed:
+		return replayFailed, nil
+	case latest.replay.MissedBefore == nil:
+		return replayCompleted, nil
+	}
+
+	// Messages can leave the archive before the subscription has read them.
+	stats, err := s.partitions.OneQueue(ctx, record)
+	switch {
+	case err != nil:
+		return "", err
+	case stats.Missed > *latest.replay.MissedBefore:
+		return replayFailed, nil
+	}
 	return replayCompleted, nil
 }
 
@@ -264,6 +337,9 @@ func (s *Service) applyReplay(sub *subscription, m *published) (wanted bool, err
 	sent := sentTime(m.received)
 	if sent.UnixMilli() <= r.RequestedMs {
 		m.replayedAt = time.UnixMilli(r.RequestedMs)
+	}
+	if m.wasKept() { // it was wanted when it failed
+		return true, nil
 	}
 	if r.policy == nil { // the replay was stopped
 		return sent.UnixMilli() >= r.UndeliveredMs, nil

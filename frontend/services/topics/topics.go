@@ -63,6 +63,8 @@ type Service struct {
 	full, namedFull *recentSet
 	// namedDeleted has the subscriptions whose deleted queues are notices; see deleted.go.
 	namedDeleted *recentSet
+	// namedFailed has those whose failed deliveries are notices; see failed.go.
+	namedFailed *recentSet
 }
 
 // New returns a Service that runs its tasks in the frontend's task group.
@@ -73,6 +75,7 @@ func New(f *extension.Frontend, config Config, subscriptions Subscriptions) *Ser
 		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(f.Host),
 		full: newRecentSet(fullKeep, fullMax), namedFull: newRecentSet(fullNoticeKeep, fullNamedMax),
 		namedDeleted: newRecentSet(deletedNoticeKeep, deletedNamedMax),
+		namedFailed:  newRecentSet(failedNoticeKeep, failedNamedMax),
 	}
 	s.api = s.newAPI()
 	return s
@@ -159,6 +162,12 @@ func (s *subscription) isRaw() bool     { return s.settings[subscriptionRaw] == 
 func (s *subscription) queue() queue.Target {
 	to, _ := queue.ParseARN(s.settings[subscriptionEndpoint])
 	return to
+}
+
+// deadLetterQueue returns the dead-letter queue of the subscription. The result is zero if it has none.
+func (s *subscription) deadLetterQueue() queue.Target {
+	target, _ := deadLetterOf(s.settings[subscriptionDeadLetter]) // a stored policy is valid or empty
+	return target
 }
 
 const (

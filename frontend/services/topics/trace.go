@@ -27,6 +27,16 @@ func (tracedTopics) TopicNamed(account, text string) queue.Target {
 	return queue.Target{Account: account, Name: catalog.TopicRecord(text)}
 }
 
+func (s tracedTopics) SubscriptionNamed(text string) queue.Target {
+	arn, err := sns.ParseSubscriptionARN(text)
+	name := catalog.SubscriptionRecord(arn.Topic, arn.Subscription)
+	if err != nil || !s.frontend.Rules.IsAccount(arn.Account) || !sns.IsTopicName(arn.Topic) ||
+		len(name) > catalog.NameBytesMax {
+		return queue.Target{}
+	}
+	return queue.Target{Account: arn.Account, Name: name}
+}
+
 func (s tracedTopics) Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error) {
 	t, err := s.topicAt(ctx, record)
 	if err != nil {
@@ -42,7 +52,7 @@ func (s tracedTopics) Describe(ctx context.Context, record *catalog.Queue) (*msg
 		if !sub.isPending() {
 			described.Subscriptions = append(described.Subscriptions, msgtrace.Subscription{
 				Record: sub.record, Subscriber: sub.shortName(), Queue: sub.queue(), DeadLetter: DeadLetterQueue(sub.record),
-				View: sub.view,
+				ARN: sub.arn.String(), View: sub.view,
 			})
 		}
 	}
@@ -66,5 +76,6 @@ func (sub *subscription) view(stored *peek.Message) bool {
 		return false
 	}
 	stored.Body, stored.Attributes = string(m.Text(sub.settings[subscriptionProtocol])), shown
-	return !sub.record.FIFO || m.redriven || sub.matches(m)
+	hasFailed := !stored.Deleted.IsZero() || stored.Replayed // it has passed the filter before
+	return !sub.record.FIFO || m.redriven || hasFailed || sub.matches(m)
 }

@@ -51,12 +51,14 @@ const (
 const (
 	messageLost         = "lost"
 	messageDeadLettered = "dead_letter"
+	messageKept         = "kept"
 )
 
 func newUndelivered(host node.Host) *undelivered {
 	u := &undelivered{host: host, since: host.Clock.Now(), recent: map[missed]*misses{}}
 	u.counts.Of(messageLost) // Prometheus misses the first one otherwise
 	u.counts.Of(messageDeadLettered)
+	u.counts.Of(messageKept)
 	return u
 }
 

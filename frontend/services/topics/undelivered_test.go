@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/sns"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/metrics"
 )
 
@@ -96,13 +97,15 @@ func TestAReasonEndsWithOneFullStop(t *testing.T) {
 	})
 }
 
-// TestLostMessagesAreAProblemForADay has a server refuse messages that have no dead-letter queue.
+// TestLostMessagesAreAProblemForADay has a server refuse messages that have no dead-letter queue, before the
+// upgrade that lets subscriptions keep them.
 func TestLostMessagesAreAProblemForADay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a day of rounds of the pusher costs seconds of CPU time")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w, c, topic := servicetest.NewTopic(t, "orders")
+		w.Agreed.Store(feature.KeptFailures - 1)
 		c.SubscribeServer(w, topic, servicetest.Answering(http.StatusServiceUnavailable))
 		for range 3 {
 			c.Topic("Publish", "TopicArn", topic, "Message", "m")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -53,6 +54,22 @@ var ErrOtherService = errors.New("only chasqui can read messages without receivi
 // Inspect returns an inspector that uses only the SQS API. It need not be closed.
 func (c *Connection) Inspect(url string) *Inspector {
 	return &Inspector{account: AccountOf(url), name: QueueName(url), connection: c, url: url}
+}
+
+// InspectFailed returns an inspector for the failed deliveries of the subscription with an ARN. It uses only the SQS
+// API, and need not be closed. Like that of a queue, its name ends with ".fifo" if the messages have an order.
+func (c *Connection) InspectFailed(ctx context.Context, arn string) (*Inspector, error) {
+	if err := c.CheckARNs(ctx, arn); err != nil {
+		return nil, err
+	}
+	topic := QueueName(arn[:strings.LastIndex(arn, ":")])
+	// No queue could tell whether the service is chasqui.
+	in := &Inspector{name: "the subscriber of " + topic, connection: c, url: arn, isChasqui: true}
+	_, err := in.Now(ctx)
+	if cli.ExitCode(err, 0) == cli.ExitNotFound {
+		return nil, cli.NotFound("there is no subscription %s: chasqui topic show %s lists them", arn, topic)
+	}
+	return in, err
 }
 
 // Inspect returns an inspector that can also act as an operator. The caller must close it.

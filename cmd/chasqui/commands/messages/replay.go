@@ -11,11 +11,12 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/sns"
 	"chasqui/node"
 )
 
 type replayCommand struct {
-	Queue string     `arg:"" help:"Name or URL of the queue." complete:"queue"`
+	Queue string     `arg:"" help:"Name or URL of the queue, or ARN of a subscription." complete:"queue"`
 	Since cli.Moment `help:"Replay only messages that were deleted since this time, given as a timestamp or as a duration before now." placeholder:"TIME"`
 	Until cli.Moment `help:"Replay only messages that were deleted up to and including this time." placeholder:"TIME"`
 	Grep  string     `help:"Replay only messages that contain this text, have the JSON field NAME=VALUE, or have this message ID." placeholder:"TEXT"`
@@ -43,11 +44,16 @@ a disk is nearly full, it waits for up to a minute. The other messages stay amon
 
 Exit code 8 means that only some of the messages were replayed.
 
+With the ARN of a subscription, the command sends its failed deliveries to the subscriber again, however often they have
+failed. That needs sns:Subscribe and sns:SetSubscriptionAttributes on the topic. chasqui status and chasqui msg trace
+show the ARN.
+
 Examples:
 
     chasqui msg replay payments.fifo --since 2026-01-31T12:00:00Z --until 2026-01-31T12:20:00Z --dry-run
     chasqui msg replay payments.fifo --since 30m --by billing --rate 100
-    chasqui msg replay orders --grep order=4711 --yes`
+    chasqui msg replay orders --grep order=4711 --yes
+    chasqui msg replay arn:aws:sns:us-east-1:000000000000:orders:0f8d7a2c-5b1e-4c6a-9d3f-7e2a8b4c1d05`
 }
 
 // replayLine is the output of -o json.
@@ -69,7 +75,7 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 		return err
 	}
 	connection := m.Connect(access.InspectorWait)
-	url, err := connection.QueueMeant(context.Background(), c.Queue)
+	inspector, err := c.inspect(connection)
 	if err != nil {
 		return err
 	}
@@ -78,7 +84,6 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 			return err
 		}
 	}
-	inspector := connection.Inspect(*url)
 	selection, err := c.selectMessages(g, inspector)
 	if err != nil {
 		return err
@@ -87,7 +92,7 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 		Selected: len(selection.Addresses), ReplayedBefore: selection.ReplayedBefore, Sample: peekedLines(selection.Sample),
 	}
 	if m.Output != "json" {
-		if err := showSelection(g, inspector.Queue(), selection); err != nil {
+		if err := c.showSelection(g, inspector.Queue(), selection); err != nil {
 			return err
 		}
 	}
@@ -131,10 +136,30 @@ func (c *replayCommand) check(selected *kong.Context) error {
 		return cli.Misused("-n %d: must be at least 1", *c.Count)
 	case c.Rate != nil && *c.Rate < 1:
 		return cli.Misused("--rate %d: must be at least 1", *c.Rate)
+	case c.isOfSubscription() && (c.To != "" || c.By != ""):
+		return cli.Misused("--to and --by do not apply to the failed deliveries of a subscription")
 	case c.Again && c.Until.IsRelative():
 		return cli.Misused("--again needs --until with a timestamp, so that a repeated command selects no other messages")
 	}
 	return nil
+}
+
+// isOfSubscription reports whether the command replays failed deliveries.
+func (c *replayCommand) isOfSubscription() bool {
+	_, err := sns.ParseSubscriptionARN(c.Queue)
+	return err == nil
+}
+
+// inspect returns an inspector for the queue or the subscription.
+func (c *replayCommand) inspect(connection *access.Connection) (*access.Inspector, error) {
+	if c.isOfSubscription() {
+		return connection.InspectFailed(context.Background(), c.Queue)
+	}
+	url, err := connection.QueueMeant(context.Background(), c.Queue)
+	if err != nil {
+		return nil, err
+	}
+	return connection.Inspect(*url), nil
 }
 
 func (c *replayCommand) destination(inspector *access.Inspector) string {
@@ -173,6 +198,9 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 	if err := replay.Check(now); err != nil {
 		return nil, cli.Misused("--again needs --until: %w", err)
 	}
+	if c.isOfSubscription() { // a message that is kept again has still not been delivered
+		replay.Again = true
+	}
 
 	show := showSearch(progress, 0)
 	selection, err := replay.Select(ctx, inspector, inspector.Queue(), func(p *peek.Progress) error {
@@ -185,18 +213,22 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 }
 
 // showSelection prints what a replay has selected in the named queue.
-func showSelection(g *cli.Global, name string, s *peek.Selection) error {
+func (c *replayCommand) showSelection(g *cli.Global, name string, s *peek.Selection) error {
+	verb := "deleted"
+	if c.isOfSubscription() {
+		verb = "failed"
+	}
 	noteErased(g, &s.Progress)
 	if s.ReplayedBefore > 0 {
 		fmt.Fprintf(g.Stderr, "note: left out %s that had been replayed before; --again includes such messages\n",
 			cli.Count(s.ReplayedBefore, "message"))
 	}
 	if len(s.Addresses) == 0 {
-		_, err := fmt.Fprintf(g.Stdout, "no deleted message of %s matches\n", name)
+		_, err := fmt.Fprintf(g.Stdout, "no %s message of %s matches\n", verb, name)
 		return err
 	}
-	_, err := fmt.Fprintf(g.Stdout, "found %s of %s, deleted from %s to %s, such as:\n",
-		cli.Count(len(s.Addresses), "message"), name, cli.TimeFor(g.Stdout, s.FirstDeleted),
+	_, err := fmt.Fprintf(g.Stdout, "found %s of %s, %s from %s to %s, such as:\n",
+		cli.Count(len(s.Addresses), "message"), name, verb, cli.TimeFor(g.Stdout, s.FirstDeleted),
 		cli.TimeFor(g.Stdout, s.LastDeleted))
 	return errors.Join(err, showPeeked(g.Stdout, "table", s.Sample))
 }

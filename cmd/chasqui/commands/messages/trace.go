@@ -33,8 +33,9 @@ type traceCommand struct {
 // Help is shown by chasqui msg trace --help.
 func (*traceCommand) Help() string {
 	return `Searches a queue, or a topic with its archive and its subscribers, together with their dead-letter queues and
-the deleted messages that they keep. If a queue and a topic have the name, it searches both. It shows each copy of the
-message, and then its history: when it was sent, received and deleted, with the request IDs that the logs have too.
+the deleted messages and failed deliveries that they keep. If a queue and a topic have the name, it searches both. It
+shows each copy of the message, and then its history: when it was sent, received and deleted, with the request IDs that
+the logs have too.
 
 The search changes nothing. It covers the queues on which you have sqs:ReceiveMessage, and warns of what it could not
 search. Exit code 3 means that it has found nothing, and 8 that there may be more than it shows.
@@ -77,6 +78,9 @@ func (c *traceCommand) Run(g *cli.Global, selected *kong.Context, m *Command) er
 		err = errors.Join(showTrace(g.Stdout, m.Output, found), err)
 	}
 
+	for _, arn := range failedSubscriptions(found.Copies) {
+		fmt.Fprintln(g.Stderr, "note: to send failed deliveries again, run chasqui msg replay", cli.Plain(arn))
+	}
 	for _, line := range gapLines(found.Gaps) {
 		fmt.Fprintln(g.Stderr, "not searched:", cli.Plain(line))
 	}
@@ -128,6 +132,16 @@ func (c *traceCommand) search(g *cli.Global, selected *kong.Context, m *Command)
 			return sum, err
 		}
 	}
+}
+
+// failedSubscriptions returns the ARNs of the subscriptions that keep some of the copies as failed deliveries.
+func failedSubscriptions(copies []msgtrace.Copy) (arns []string) {
+	for i := range copies {
+		if arn := copies[i].Subscription; arn != "" && !slices.Contains(arns, arn) {
+			arns = append(arns, arn)
+		}
+	}
+	return arns
 }
 
 // lacksFrontend reports whether a search has failed because no frontend could do it.

@@ -62,7 +62,7 @@ function subscribers(topic) {
       ${mayChange() ? html`<button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>Unsubscribe…</button>` : ''}</div>
     ${s.protocol === 'sqs' ? '' : html`<p class="soft">Subscription ${nameOf(s.arn).slice(0, 8)}</p>`}
     ${counts(s)}
-    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} ${mayChange() ? html`<button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button>` : ''}</p>`}
+    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are kept for 14 days.' : ''} ${mayChange() ? html`<button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button>` : ''}</p>`}
     <p>${s.pending ? 'Pending confirmation. Once confirmed, it gets ' : 'Gets '}${s.filter ? html`messages whose ${s.ofBody ? 'body matches' : 'attributes match'} <code>${s.filter}</code>` : 'all messages'}${s.raw ? ', raw' : ''}.
       ${s.waiting ? html`<b>${many(s.waiting, 'message')}</b> waiting for delivery, the oldest for ${lasting(topic.now - s.oldest)}.` : ''}
       <span class="soft">${s.deadLetter && `Messages that it rejects go to ${nameOf(s.deadLetter)}.`}</span></p></li>`)}</ul>

@@ -243,7 +243,7 @@ func (l *loss) isCalm() (calm bool) {
 // So may host-restarts, which remembers the simulator's crashes for minutes. outcome.RuleExit judges all other ends.
 // And keyring-not-copied begins with the first backup.
 var externalProblems = []string{"source-fails", "key-service-fails", "push-stopped", "topic-refused", "topic-lost",
-	"clock-offset", "host-restarts", "keyring-not-copied"}
+	"topic-kept", "dead-letter-queue-missing", "clock-offset", "host-restarts", "keyring-not-copied"}
 
 // isHealthy reports whether the status has only problems that it had before the loss.
 func (l *loss) isHealthy() bool {
