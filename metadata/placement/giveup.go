@@ -132,11 +132,28 @@ func (s *Slot) isComplete(r catalog.Replica) bool {
 // mostUpToDate returns the candidate that Raft would elect: the one whose last entry has the highest term, and then the
 // highest index. The length alone is not enough, because a deposed leader may have a longer log that lacks acknowledged
 // entries. Every candidate must have reported its status.
+//
+// There are two fallbacks. A replica that still follows a leader does not report the term of its last entry. The commit
+// index then takes the place of the term, because a deposed leader has committed less than the followers of its
+// successor. If a candidate does not know its commit index either, only the lengths of the logs are compared.
 func (s *Slot) mostUpToDate(candidates []catalog.Replica) catalog.Replica {
+	allHaveTerms := true
+	allHaveCommits := true
+	for _, r := range candidates {
+		allHaveTerms = allHaveTerms && s.statusOf(r).LastTerm > 0
+		allHaveCommits = allHaveCommits && s.statusOf(r).CommitIndex > 0
+	}
 	return slices.MaxFunc(candidates, func(one, other catalog.Replica) int {
 		a := s.statusOf(one)
 		b := s.statusOf(other)
-		return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+		switch {
+		case allHaveTerms:
+			return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+		case allHaveCommits:
+			return cmp.Or(cmp.Compare(a.CommitIndex, b.CommitIndex), cmp.Compare(a.LastIndex, b.LastIndex))
+		default:
+			return cmp.Compare(a.LastIndex, b.LastIndex)
+		}
 	})
 }
 

@@ -168,9 +168,13 @@ func (s *Server) describeSurvivingSlot(recovery *placement.ForcedRecovery) metad
 				continue
 			}
 
+			lastTerm := lost.LastTerm
+			if lastTerm == 0 { // a replica with a leader does not report it
+				lastTerm = lost.Term
+			}
 			// A lost replica is ahead if its log is longer than the best survivor's. The exception is a log that ends in an
 			// earlier term than the survivor's: its extra entries were never acknowledged, so they are no loss.
-			if lost.LastIndex > best.LastIndex && lost.LastTerm >= best.LastTerm {
+			if lost.LastIndex > best.LastIndex && lastTerm >= best.LastTerm {
 				description.LostEntries = max(description.LostEntries, lost.LastIndex-best.LastIndex)
 			}
 			if at := h.arrivedAt.UTC().Truncate(time.Second); at.After(description.LastHeard) {
