@@ -60,7 +60,7 @@ func TestBackupAndRestoreWorkAtEveryLevel(t *testing.T) {
 // A new cluster with --hold-level has the level before the newest.
 func TestABackupTakesOverWithAHeldLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lost := newCluster(t, 1, 1).withRoot()
+		lost := newCluster(t, 1, 1, atLevel(level.Newest-1)).withRoot()
 		lost.create("reminders", "ChasquiMaximumDelay", "3600", "MessageRetentionPeriod", "60")
 		lost.sqs("SendMessage", "reminders", document{"MessageBody": "renew", "DelaySeconds": 3600})
 		lost.sqs("SetQueueAttributes", "reminders", document{"Attributes": texts{"ChasquiMaximumDelay": "0"}})

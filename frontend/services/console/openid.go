@@ -113,8 +113,10 @@ func (c *Console) endLogin(w http.ResponseWriter, r *http.Request) {
 
 // madeCookie reports whether a cookie was made here, and not too long ago.
 func (c *Console) madeCookie(cookie string, now time.Time) bool {
-	_, ok := readToken([][]byte{c.config.Login.Secret}, cookie, now)
-	return ok
+	text, isSigned := verified([][]byte{c.config.Login.Secret}, cookie)
+	_, until, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(until, 10, 64)
+	return isSigned && err == nil && now.Unix() < seconds
 }
 
 // hasOne reports whether a token has one of some claims. An address counts only if the issuer has verified it: people

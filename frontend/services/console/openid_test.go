@@ -237,6 +237,6 @@ func TestWhatBrowsersSeeIsNoLink(t *testing.T) {
 		_, ok := readToken(l.console.config.Secrets, token, time.Now())
 		require.False(t, ok)
 	}
-	_, ok := readToken([][]byte{l.console.config.Login.Secret}, cookie.Value, time.Now())
-	require.True(t, ok, "it would be one with the same secret")
+	require.True(t, l.console.madeCookie(cookie.Value, time.Now()))
+	require.False(t, l.console.madeCookie(cookie.Value, time.Now().Add(attemptValid)))
 }
