@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -69,7 +70,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 
 	// First treat all statements as new. A rejection is not final yet, because the invalid statements may be stored
 	// already.
-	rejection := s.checkNewStatements(parsed, uniqueIDs)
+	rejection := s.checkNewStatements(ctx, account, parsed, uniqueIDs)
 	// An acceptable policy may have a part without effect. The API cannot return a warning, so log it.
 	if warning := parsed.Warning(); rejection == nil && warning != nil {
 		s.host.Log.Warn("part of a policy has no effect", "account", account, "queue", name, "error", warning)
@@ -92,7 +93,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 	}
 	stored := record.Attributes.Policy
 	newStatements := parsed.Without(catalog.PolicyWithUserNames(stored))
-	if err := s.checkNewStatements(newStatements, uniqueIDs); err != nil {
+	if err := s.checkNewStatements(ctx, account, newStatements, uniqueIDs); err != nil {
 		return "", err
 	}
 	if rejection != nil {
@@ -136,7 +137,8 @@ func addDeletedUsers(uniqueIDs map[catalog.IdentityID]string, stored *policy.Pol
 
 // checkNewStatements returns an error if the statements in added may not be stored. uniqueIDs has an entry for each
 // principal that exists.
-func (s *Server) checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.IdentityID]string) error {
+func (s *Server) checkNewStatements(ctx context.Context, owner string, added *policy.Policy,
+	uniqueIDs map[catalog.IdentityID]string) error {
 	if err := added.Refusal(); err != nil {
 		return invalidPolicy(err)
 	}
@@ -146,7 +148,14 @@ func (s *Server) checkNewStatements(added *policy.Policy, uniqueIDs map[catalog.
 			return apierror.InvalidAttribute("Policy", "There is no "+p.ARN()+".")
 		}
 	}
-	return nil
+	err := added.CheckAccounts(func(account string) (bool, error) {
+		found, err := s.findIdentity(ctx, account, "")
+		return found != nil || account == owner, err
+	})
+	if errors.As(err, new(*policy.UnknownAccountError)) {
+		return invalidPolicy(err)
+	}
+	return err
 }
 
 // withUniqueIDs returns the stored form of a new policy: it appends "#ID" to each user and role that has an ID in
@@ -195,11 +204,12 @@ func loadPolicy(account, recordName, text string) *policy.Policy {
 
 // PolicyDefect returns an error if the stored policy of a queue or a topic would not apply as it is written on a
 // server with authentication. The error says why.
-func PolicyDefect(record *catalog.Queue) error {
+func PolicyDefect(record *catalog.Queue, hasAccount func(account string) (bool, error)) error {
 	if record.Attributes.Policy == "" {
 		return nil
 	}
-	return loadPolicy(record.Account, record.Name, record.Attributes.Policy).Defect()
+	stored := loadPolicy(record.Account, record.Name, record.Attributes.Policy)
+	return cmp.Or(stored.Defect(), stored.CheckAccounts(hasAccount))
 }
 
 // policyForClients returns a stored policy as clients see it. As at AWS, an existing user appears as an ARN, and a

@@ -47,6 +47,11 @@ const (
 	KeyRoleAuthorized = "sts:roleauthorizedbyidp"
 )
 
+// SubscribeConditions returns the values of the condition keys of a Subscribe.
+func SubscribeConditions(protocol string, endpoints ...string) map[string][]string {
+	return map[string][]string{KeyProtocol: {protocol}, KeyEndpoint: endpoints}
+}
+
 // commonServices are other services of AWS whose keys often stand in statements about all actions. Any other word
 // before the colon of such a key may be a misspelt "aws".
 var commonServices = []string{

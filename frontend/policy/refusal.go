@@ -12,7 +12,8 @@ import (
 // A new statement that would never apply as it is written is refused. The same statement in a stored policy keeps its
 // meaning: a more lenient reading would widen an Allow, and frontends of two versions would decide differently.
 //
-// An Allow that only grants less than it says is accepted with a warning: policies from AWS often have such parts.
+// An Allow that only grants less than it says is accepted with a warning: policies from AWS often have such parts. An
+// exception is an ARN of another partition in the policy of a queue or a topic (checkPartitions).
 
 // Refusal returns why the policy cannot be a new policy, or nil.
 func (p *Policy) Refusal() error {
@@ -91,7 +92,7 @@ func (p *Policy) findRefusals(owner *Request) {
 		if s.refusal != nil {
 			continue
 		}
-		if err := p.checkStatement(s, owner, s.allow); err != nil {
+		if err := cmp.Or(p.checkStatement(s, owner, s.allow), p.checkPartitions(s)); err != nil {
 			s.refusal = fmt.Errorf("statement %d: %w", i+1, err)
 		} else if err := p.checkStatement(s, owner, false); err != nil && p.idleGrant == nil {
 			p.idleGrant = fmt.Errorf("statement %d grants less than it says: %w", i+1, err)
@@ -136,6 +137,35 @@ func (p *Policy) checkStatement(s *statement, owner *Request, onlyRestrictions b
 	return nil
 }
 
+// checkPartitions refuses an Allow of a queue or a topic that is written for another partition of AWS, such as China.
+// The API cannot warn that it grants nothing, and a topic would acknowledge messages that its subscriber then rejects.
+func (p *Policy) checkPartitions(s *statement) error {
+	if !s.allow || (p.kind != OfQueue && p.kind != OfTopic) || s.isElsewhere() {
+		return nil
+	}
+	for _, q := range s.principals {
+		if strings.HasPrefix(q.service, ServiceOfTopics+".") && !slices.Contains(s.principals, principalOfTopics) {
+			return fmt.Errorf("the service principal %s never matches: topics send as %s", q.service, ServiceOfTopics)
+		}
+	}
+	lists := [][]string{s.resources}
+	for _, c := range s.conditions {
+		if slices.Contains(arnKeys, c.key) || c.key == KeyEndpoint {
+			lists = append(lists, c.values)
+		}
+	}
+	for _, patterns := range lists {
+		for _, pattern := range patterns {
+			if local := InLocalPartition(pattern); !slices.Contains(patterns, local) {
+				return fmt.Errorf("%s matches nothing, because ARNs here have the partition aws, such as %s", pattern, local)
+			}
+		}
+	}
+	return nil
+}
+
+var principalOfTopics = principal{service: ServiceOfTopics}
+
 // mayName reports whether the Resource of a statement matches a queue or a topic for some caller.
 func (s *statement) mayName(owner *Request) bool {
 	return len(s.resources) == 0 || matchesOne(s.resources, func(resource string) bool {
@@ -149,7 +179,7 @@ func (s *statement) restricts(except bool) bool { return s.allow == except }
 
 // checkServices refuses a Deny that names topics in a way in which they never call.
 func (s *statement) checkServices() error {
-	if !s.restricts(s.exempted) || slices.Contains(s.principals, principal{service: ServiceOfTopics}) {
+	if !s.restricts(s.exempted) || slices.Contains(s.principals, principalOfTopics) {
 		return nil
 	}
 	for _, q := range s.principals {

@@ -151,7 +151,7 @@ func TestAnAllowThatGrantsLessIsAcceptedWithAWarning(t *testing.T) {
 		`"Action":"sqs:*Batch","Resource":"*"`:                       OfUser,
 		`"Action":"*","Resource":` + withPath:                        OfUser,
 		everybody + `"Action":"kms:Decrypt"`:                         OfQueue,
-		everybody + `"Action":"*","Resource":"arn:aws-cn:sqs:*:*:q"`: OfQueue,
+		`"Action":"*","Resource":"arn:aws-cn:sqs:*:*:q"`:             OfUser,
 		everybody + `"Action":["sns:Publish","sqs:Get*"]`:            OfTopic,
 		`"Principal":{"AWS":"` + own + `"},"Action":"sts:AsumeRole"`: OfRole,
 
@@ -177,5 +177,51 @@ func TestADenyOnAnUnknownClaimGetsAWarning(t *testing.T) {
 			`"},"Condition":{"StringLike":{"`+key+`":"x"}}}}`, OfRole)
 		require.NoError(t, p.Refusal(), key)
 		require.Equal(t, warned, p.Warning() != nil, key)
+	}
+}
+
+func TestAnAllowOfAQueueForAnotherPartitionIsRefused(t *testing.T) {
+	const topics = `"Principal":{"Service":"sns.amazonaws.com"},`
+	for elements, want := range map[string]string{
+		topics + `"Resource":"arn:aws-cn:sqs:*:*:q"`:                                  "aws-cn",
+		topics + `"Condition":{"ArnEquals":{"aws:SourceArn":"arn:aws-cn:sns:*:*:t"}}`: "aws-cn",
+		`"Principal":{"Service":"sns.amazonaws.com.cn"}`:                              "topics send as",
+		topics + `"Resource":["arn:aws-cn:sqs:*:*:q","arn:aws:sqs:*:*:q"]`:            "",
+	} {
+		err := Check(`{"Statement":{"Effect":"Allow","Action":"sqs:SendMessage",`+elements+`}}`, OfQueue)
+		if want == "" {
+			require.NoError(t, err, elements)
+		} else {
+			require.ErrorContains(t, err, want, elements)
+		}
+	}
+}
+
+func TestARestrictionMustNameAnAccountThatExists(t *testing.T) {
+	const (
+		deny, allow = `"Effect":"Deny","Action":"*",`, `"Effect":"Allow","Action":"*",`
+		foreign     = "444455556666"
+		here, there = `"arn:aws:sqs:r:` + own + `:q"`, `"arn:aws:sqs:eu-west-1:` + foreign + `:q"`
+		when        = `"Resource":"*","Condition":`
+	)
+	for elements, isRefused := range map[string]bool{
+		deny + `"Resource":` + there:                                                           true,
+		deny + `"Resource":[` + there + `,"arn:aws:sqs:r:` + own + `:other"]`:                  true,
+		deny + `"Resource":"arn:aws:iam::` + foreign + `:role/admin"`:                          true,
+		allow + `"NotResource":` + there:                                                       true,
+		deny + when + `{"StringEquals":{"aws:ResourceAccount":"` + foreign + `"}}`:             true,
+		deny + when + `{"ArnLike":{"aws:PrincipalArn":"arn:aws:iam::` + foreign + `:user/*"}}`: true,
+
+		deny + `"Resource":[` + there + `,` + here + `]`:                                    false,
+		deny + `"Resource":"arn:aws:sqs:*:*:q"`:                                             false,
+		deny + `"NotResource":` + there:                                                     false,
+		allow + `"Resource":` + there:                                                       false,
+		deny + when + `{"StringNotEquals":{"aws:ResourceAccount":"` + foreign + `"}}`:       false,
+		`"Effect":"Deny","Action":"kms:*","Resource":"arn:aws:kms:r:` + foreign + `:key/k"`: false,
+	} {
+		p := Load(`{"Statement":{`+elements+`}}`, OfUser)
+		require.NoError(t, p.Refusal(), elements)
+		err := p.CheckAccounts(func(account string) (bool, error) { return account == own, nil })
+		require.Equal(t, isRefused, err != nil, "%s: %v", elements, err)
 	}
 }

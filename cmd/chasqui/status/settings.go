@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -40,13 +41,26 @@ type recordRule struct {
 }
 
 // recordRules returns the rules that stored records may break. A rule sees each record once, so it may keep state.
-// protected is true if the cluster has accounts. Without accounts, frontends accept any policy.
-func recordRules(protected bool) []recordRule {
+// Without accounts, frontends accept any policy.
+func recordRules(accounts accountSet) []recordRule {
 	rules := []recordRule{{"ChasquiSourceUrl", catalog.NewSourceValidator()}}
-	if protected {
-		rules = append(rules, recordRule{"Policy", frontend.PolicyDefect})
+	if len(accounts) > 0 {
+		rules = append(rules, recordRule{"Policy", func(record *catalog.Queue) error {
+			return frontend.PolicyDefect(record, accounts.has)
+		}})
 	}
 	return rules
+}
+
+// accountSet has the numbers of a cluster's accounts.
+type accountSet map[string]bool
+
+func (a accountSet) has(account string) (bool, error) { return a[account], nil }
+
+// defectOf returns why a stored policy of a user or a role does not apply as it is written, or nil.
+func (a accountSet) defectOf(text string, kind policy.Kind) error {
+	stored := policy.Load(text, kind)
+	return cmp.Or(stored.Defect(), stored.CheckAccounts(a.has))
 }
 
 // askSettings looks for stored settings that would be refused today.
@@ -55,10 +69,14 @@ func (c *Command) askSettings(host node.Host, service *metadata.Client, r *Repor
 	defer cancel()
 	identities, err := access.Identities(ctx, service)
 	if err == nil {
+		accounts := accountSet{}
 		for _, identity := range identities {
-			r.checkIdentity(identity)
+			accounts[identity.Account] = true
 		}
-		rules := recordRules(len(identities) > 0)
+		for _, identity := range identities {
+			r.checkIdentity(identity, accounts)
+		}
+		rules := recordRules(accounts)
 		err = access.EachRecord(ctx, service, func(record *catalog.Queue) { r.checkRecord(record, rules) })
 	}
 	switch {
@@ -70,14 +88,14 @@ func (c *Command) askSettings(host node.Host, service *metadata.Client, r *Repor
 	}
 }
 
-func (r *Report) checkIdentity(i *catalog.Identity) {
+func (r *Report) checkIdentity(i *catalog.Identity, accounts accountSet) {
 	subject := "user " + i.User
 	if i.Role() != "" {
 		subject = "role " + i.Role()
-		r.addOutdated(i.Account, subject, "trust policy", policy.Load(i.Trust.Policy, policy.OfRole).Defect())
+		r.addOutdated(i.Account, subject, "trust policy", accounts.defectOf(i.Trust.Policy, policy.OfRole))
 	}
 	for _, name := range slices.Sorted(maps.Keys(i.Policies)) {
-		r.addOutdated(i.Account, subject, "policy "+name, policy.Load(i.Policies[name], policy.OfUser).Defect())
+		r.addOutdated(i.Account, subject, "policy "+name, accounts.defectOf(i.Policies[name], policy.OfUser))
 	}
 }
 

@@ -3,6 +3,7 @@ package sts
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -203,7 +204,7 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 				wanted.Length, longest))
 	}
 	wanted.Length = min(wanted.Length, longest, cmp.Or(wanted.LengthMax, longest))
-	if err := checkSessionPolicy(wanted.Policy); err != nil {
+	if err := h.checkSessionPolicy(ctx, wanted.Policy); err != nil {
 		return nil, err
 	}
 	key := h.config.Roles.NewSession(role, c.Principal, wanted.Name, wanted.Policy, wanted.Length)
@@ -240,12 +241,23 @@ func whyDistrusted(trust *policy.Policy, own []*policy.Policy, request policy.Re
 	return reason
 }
 
-func checkSessionPolicy(text string) error {
+func (h *Handler) checkSessionPolicy(ctx context.Context, text string) error {
 	if text == "" {
 		return nil
 	}
-	if err := policy.Check(text, policy.OfUser); err != nil {
-		cause := err.Error()
+	parsed := policy.Load(text, policy.OfUser)
+	refusal := parsed.Refusal()
+	if refusal == nil && !h.isOpen() {
+		refusal = parsed.CheckAccounts(func(account string) (bool, error) {
+			found, err := h.frontend.Policies.Accounts().Find(ctx, account, "")
+			return found != nil, err
+		})
+		if !errors.As(refusal, new(*policy.UnknownAccountError)) {
+			return refusal
+		}
+	}
+	if refusal != nil {
+		cause := refusal.Error()
 		return &Error{Code: MalformedPolicyDocument, Message: strings.ToUpper(cause[:1]) + cause[1:] + "."}
 	}
 	return nil

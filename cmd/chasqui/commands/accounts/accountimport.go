@@ -143,9 +143,16 @@ func (c *accountImportCommand) Run(g *cli.Global) error {
 		for _, i := range present {
 			exists[i.IdentityID], stored[i.IdentityID] = true, i.Policies
 		}
+		known := identitySetOf(present)
+		for _, i := range all {
+			if err := known.add(i.IdentityID); err != nil {
+				return fmt.Errorf("%s: %w", i, err)
+			}
+		}
 		for _, i := range all {
 			for _, name := range slices.Sorted(maps.Keys(i.Policies)) {
-				if err := checkPolicy(g, policy.OfUser, i.Policies[name], stored[i.IdentityID][name]); err != nil {
+				err := checkPolicy(g, policy.OfUser, i.Policies[name], stored[i.IdentityID][name], known.accountsFor(i.Account))
+				if err != nil {
 					return fmt.Errorf("%s, %s: %w", i, name, err)
 				}
 			}

@@ -34,6 +34,8 @@ type Declared struct {
 
 	// next is the record as it shall be. It has the Version of the present record.
 	next catalog.Identity
+	// hasAccount reports whether the cluster has an account that a policy names.
+	hasAccount func(account string) (bool, error)
 }
 
 // Compare finds out how the users and roles of an account differ from their declarations, and changes nothing. With
@@ -51,9 +53,18 @@ func Compare(ctx context.Context, g *cli.Global, admin *access.Admin, account st
 
 	// A trust policy can name a user or a role that the same file creates, so all get their unique IDs first.
 	declared, uniqueIDs := make([]Declared, len(declarations)), uniqueIDsOf(all)
+	known := identitySetOf(all)
 	for i := range declared {
 		d, id := &declared[i], catalog.IdentityID{Account: account, User: declarations[i].User}
+		if err := known.add(id); err != nil {
+			return nil, fmt.Errorf("%s: %w. Nothing was changed", id, err)
+		}
+		if other, exists := known.namesakeOf(id); exists {
+			fmt.Fprintf(g.Stderr, "warning: %s has its own keys and policies, which the declaration of %s does not change\n",
+				other, id)
+		}
 		d.Declaration, d.IsNew = declarations[i], records[id] == nil
+		d.hasAccount = known.accountsFor(account)
 		switch {
 		case !d.IsNew:
 			d.next = *records[id]
@@ -134,7 +145,7 @@ func (d *Declared) compareTrust(g *cli.Global, wanted *queuefile.Identity,
 	if err != nil || queuefile.Same(withIDs, trust.Policy) {
 		return err
 	}
-	if err := checkPolicy(g, policy.OfRole, text, trust.Policy); err != nil {
+	if err := checkPolicy(g, policy.OfRole, text, trust.Policy, d.hasAccount); err != nil {
 		return err
 	}
 	d.note("trustPolicy", catalog.PolicyWithUserNames(trust.Policy), text)
@@ -163,7 +174,10 @@ func (d *Declared) comparePolicies(g *cli.Global, wanted map[string]string, prun
 		if text == "" || queuefile.Same(text, present[name]) {
 			continue
 		}
-		if err := checkPolicy(g, policy.OfUser, text, present[name]); err != nil {
+		if err := checkPolicyName(name, d.next.Policies); err != nil {
+			return err
+		}
+		if err := checkPolicy(g, policy.OfUser, text, present[name], d.hasAccount); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		d.note("policy "+name, d.shownPolicy(present[name]), d.shownPolicy(text))

@@ -5,6 +5,7 @@ package accounts
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -174,11 +175,18 @@ func (c *identityFlags) showLines(g *cli.Global, plural string, header []string,
 // create makes an account, a user or a role, and shows it.
 func (c *identityFlags) create(g *cli.Global, identity *catalog.Identity) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		all, err := allIdentities(ctx, admin)
+		if err != nil {
+			return err
+		}
+		if err := identitySetOf(all).add(identity.IdentityID); err != nil {
+			return fmt.Errorf("%s was not created: %w", identity, err)
+		}
 		switch {
 		case identity.Role() != "":
 			identity.UniqueID = newID(admin.Host.Random, roleIDPrefix)
-			var err error
-			if identity.Trust.Policy, err = withUniqueIDs(ctx, admin, identity.Trust.Policy, ""); err != nil {
+			identity.Trust.Policy, err = prepareTrust(ctx, g, admin, identity, "")
+			if err != nil {
 				return err
 			}
 		case identity.User != "":

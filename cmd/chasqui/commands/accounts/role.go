@@ -113,9 +113,6 @@ Examples:
 // Run makes a role.
 func (c *roleCreateCommand) Run(g *cli.Global) error {
 	trust, err := c.policy(g, c.Account)
-	if err == nil {
-		err = checkPolicy(g, policy.OfRole, trust, "")
-	}
 	if err != nil {
 		return err
 	}
@@ -159,14 +156,17 @@ func trustPolicy(account, issuer string, subjects []string) ([]byte, error) {
 	}}})
 }
 
-// withUniqueIDs returns a trust policy with the unique IDs of the users that it names, as policies of queues have them:
-// a later user of the same name is another one. The statements of the stored policy are never refused.
-func withUniqueIDs(ctx context.Context, admin *access.Admin, trust, stored string) (string, error) {
-	if trust == "" {
-		return "", nil // the catalog says that there must be one
-	}
+// prepareTrust checks the new trust policy of a role, and returns it with the unique IDs of the users that it names, as
+// policies of queues have them: a later user of the same name is another one. The statements of the stored policy are
+// never refused.
+func prepareTrust(ctx context.Context, g *cli.Global, admin *access.Admin, role *catalog.Identity,
+	stored string) (string, error) {
 	all, err := allIdentities(ctx, admin)
 	if err != nil {
+		return "", err
+	}
+	trust := role.Trust.Policy
+	if err := checkPolicy(g, policy.OfRole, trust, stored, identitySetOf(all).accountsFor(role.Account)); err != nil {
 		return "", err
 	}
 	return addUniqueIDs(uniqueIDsOf(all), trust, stored)
@@ -180,7 +180,7 @@ func uniqueIDsOf(all []*catalog.Identity) map[catalog.IdentityID]string {
 	return uniqueIDs
 }
 
-// addUniqueIDs is withUniqueIDs for a cluster with the given identities.
+// addUniqueIDs returns a trust policy with the unique IDs that its principals have among the given identities.
 func addUniqueIDs(existing map[catalog.IdentityID]string, trust, stored string) (string, error) {
 	parsed, err := policy.Parse(trust, policy.OfRole)
 	if err != nil {
@@ -243,11 +243,6 @@ func (c *roleSetCommand) Run(g *cli.Global) error {
 		}
 	}
 	return c.change(g, c.Name, "changed", func(i *catalog.Identity) error {
-		if trust != "" {
-			if err := checkPolicy(g, policy.OfRole, trust, i.Trust.Policy); err != nil {
-				return err
-			}
-		}
 		i.Trust.Policy = cmp.Or(trust, i.Trust.Policy)
 		i.Trust.MaxSessionMs = cmp.Or(c.MaxSession.Milliseconds(), i.Trust.MaxSessionMs)
 		return nil
@@ -263,7 +258,7 @@ func (c *identityFlags) change(g *cli.Global, name identityName, done string,
 			func(i *catalog.Identity) (err error) {
 				before := i.Trust.Policy
 				if err = change(i); err == nil && i.Trust.Policy != before {
-					i.Trust.Policy, err = withUniqueIDs(ctx, admin, i.Trust.Policy, before)
+					i.Trust.Policy, err = prepareTrust(ctx, g, admin, i, before)
 				}
 				return err
 			})

@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -133,11 +134,15 @@ func (c *policyAttachCommand) Run(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
-	return c.changePolicies(g, c.User, fmt.Sprintf("attached %s to", c.Name), func(policies map[string]string) error {
-		if err := checkPolicy(g, policy.OfUser, text, policies[string(c.Name)]); err != nil {
+	name := string(c.Name)
+	return c.changePolicies(g, c.User, "attached "+name+" to", func(policies map[string]string, all identitySet) error {
+		if err := checkPolicyName(name, policies); err != nil {
 			return err
 		}
-		policies[string(c.Name)] = text
+		if err := checkPolicy(g, policy.OfUser, text, policies[name], all.accountsFor(c.Account)); err != nil {
+			return err
+		}
+		policies[name] = text
 		return nil
 	})
 }
@@ -154,15 +159,16 @@ func compactPolicy(text []byte) (string, error) {
 
 // checkPolicy returns an error if a policy cannot replace a stored policy, which is "" if there is none. Scripts set
 // the same policy again and again, so a stored statement that would be refused today only gets a notice.
-func checkPolicy(g *cli.Global, kind policy.Kind, text, stored string) error {
+func checkPolicy(g *cli.Global, kind policy.Kind, text, stored string, hasAccount func(string) (bool, error)) error {
 	what, parsed := "policy", policy.Load(text, kind)
 	if kind == policy.OfRole {
 		what = "trust policy"
 	}
-	if err := parsed.Without(catalog.PolicyWithUserNames(stored)).Refusal(); err != nil {
+	added := parsed.Without(catalog.PolicyWithUserNames(stored))
+	if err := cmp.Or(added.Refusal(), added.CheckAccounts(hasAccount)); err != nil {
 		return fmt.Errorf("the %s cannot be used: %w", what, err)
 	}
-	if err := parsed.Refusal(); err != nil {
+	if err := cmp.Or(parsed.Refusal(), parsed.CheckAccounts(hasAccount)); err != nil {
 		fmt.Fprintf(g.Stderr, "notice: the stored %s would be rejected as a new policy: %v\n", what, err)
 	}
 	if err := parsed.Warning(); err != nil {
@@ -186,26 +192,31 @@ func (*policyDetachCommand) Help() string {
 
 // Run takes a policy from a user.
 func (c *policyDetachCommand) Run(g *cli.Global) error {
-	return c.changePolicies(g, c.User, fmt.Sprintf("detached %s from", c.Name), func(policies map[string]string) error {
-		if policies[string(c.Name)] == "" {
-			return fmt.Errorf("%s has no policy %s", catalog.IdentityID{Account: c.Account, User: string(c.User)}, c.Name)
-		}
-		delete(policies, string(c.Name))
-		return nil
-	})
+	return c.changePolicies(g, c.User, fmt.Sprintf("detached %s from", c.Name),
+		func(policies map[string]string, _ identitySet) error {
+			if policies[string(c.Name)] == "" {
+				return fmt.Errorf("%s has no policy %s", catalog.IdentityID{Account: c.Account, User: string(c.User)}, c.Name)
+			}
+			delete(policies, string(c.Name))
+			return nil
+		})
 }
 
 // changePolicies changes the policies of a user, and says what was done.
 func (c *identityFlags) changePolicies(g *cli.Global, user identityName, done string,
-	change func(map[string]string) error) error {
+	change func(map[string]string, identitySet) error) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		all, err := allIdentities(ctx, admin)
+		if err != nil {
+			return err
+		}
 		id := catalog.IdentityID{Account: c.Account, User: string(user)}
 		identity, err := changeIdentity(ctx, admin, id.String(), func(i *catalog.Identity) bool { return i.IdentityID == id },
 			func(i *catalog.Identity) error {
 				policies := map[string]string{}
 				maps.Copy(policies, i.Policies)
 				i.Policies = policies
-				return change(policies)
+				return change(policies, identitySetOf(all))
 			})
 		if err != nil {
 			return err
