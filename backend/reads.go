@@ -62,8 +62,8 @@ func (r reader) Stats(ctx context.Context, slot uint16, id queue.PartitionID) (q
 }
 
 // History returns the recorded events of the message with the given ID in the partition id. It asks all hosts of the
-// slot and returns the longest list, because a host that has restarted lacks the earliest events. It returns an error
-// only if no host has responded.
+// slot and returns the longest list, because a host that has restarted lacks the earliest events. The list may have an
+// event of the kind history.Forgotten. History returns an error only if no host has responded.
 func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 	message [16]byte) ([]history.Event, error) {
 	var longest []history.Event
@@ -75,10 +75,10 @@ func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 			errs = errors.Join(errs, err)
 			continue
 		}
-		anyResponded = true
-		if len(events) > len(longest) {
+		if !anyResponded || history.Compare(events, longest) > 0 {
 			longest = events
 		}
+		anyResponded = true
 	}
 	if anyResponded {
 		return longest, nil

@@ -44,6 +44,8 @@ const (
 	ReplayStarted
 	// Replayed: the message arrived at the destination of its replay. Number is as for Arrived.
 	Replayed
+	// Forgotten is about no message. The host lacks events of the partition until this time.
+	Forgotten
 )
 
 // Event is one moment in the life of a message. It has no pointers, and takes 64 bytes.
@@ -130,6 +132,8 @@ func (e *Event) String() string {
 		return "taken out of the deleted messages for a replay"
 	case Replayed:
 		return "replayed"
+	case Forgotten:
+		return "events until this time may be missing"
 	default:
 		return fmt.Sprintf("event %d, unknown to this version", e.Kind)
 	}
@@ -148,6 +152,8 @@ const (
 type Log struct {
 	pages [][]Event
 	limit int // of pages; 0 means PagesMax
+	// forgottenMs is the time until which the log lacks events, or 0.
+	forgottenMs int64
 }
 
 // Len returns the number of pages.
@@ -156,14 +162,27 @@ func (l *Log) Len() int { return len(l.pages) }
 // Limit sets how many pages the log may have, and forgets the oldest pages beyond that.
 func (l *Log) Limit(pages int) {
 	l.limit = max(pages, pagesMin)
-	l.pages = slices.Delete(l.pages, 0, max(0, len(l.pages)-l.limit))
+	for len(l.pages) > l.limit {
+		l.dropOldestPage()
+	}
 }
+
+func (l *Log) dropOldestPage() {
+	l.Miss(l.pages[0][pageEvents-1].AtMs)
+	l.pages = slices.Delete(l.pages, 0, 1)
+}
+
+// Miss notes that the log lacks events until a time, such as those that a snapshot has replaced.
+func (l *Log) Miss(untilMs int64) { l.forgottenMs = max(l.forgottenMs, untilMs) }
+
+// MissedUntilMs returns the latest time that Miss has noted, or 0.
+func (l *Log) MissedUntilMs() int64 { return l.forgottenMs }
 
 func (l *Log) add(e Event) {
 	last := len(l.pages) - 1
 	if last < 0 || len(l.pages[last]) == pageEvents {
 		if len(l.pages) == cmp.Or(l.limit, PagesMax) {
-			l.pages = slices.Delete(l.pages, 0, 1)
+			l.dropOldestPage()
 		}
 		l.pages = append(l.pages, make([]Event, 0, pageEvents))
 		last = len(l.pages) - 1
@@ -266,6 +285,8 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		}
 	case queue.KindPurge:
 		add(Purged, unknown, 0, 0)
+	case queue.KindImport: // the earlier events of a migrating partition stay in its former slot
+		add(Forgotten, unknown, 0, 0)
 	}
 }
 
@@ -286,6 +307,9 @@ func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 	})
 	var life []Event
 	p.each(partition, func(e *Event) {
+		if e.Kind == Forgotten {
+			return
+		}
 		purged := e.Kind == Purged && len(life) > 0 && !life[len(life)-1].Ends()
 		if !purged && e.message != message && !slices.Contains(seqs, e.seq) {
 			return
@@ -299,6 +323,35 @@ func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 		}
 	})
 	return life
+}
+
+// ArrivedMs returns when a partition has last migrated to this slot, or 0.
+func (p Pages) ArrivedMs(partition queue.PartitionID) (atMs int64) {
+	p.each(partition, func(e *Event) {
+		if e.Kind == Forgotten {
+			atMs = e.AtMs
+		}
+	})
+	return atMs
+}
+
+// Compare orders the responses of two hosts about one message, the more complete one last.
+func Compare(a, b []Event) int {
+	aEvents, aForgottenMs := CutForgotten(a)
+	bEvents, bForgottenMs := CutForgotten(b)
+	return cmp.Or(cmp.Compare(len(aEvents), len(bEvents)), cmp.Compare(bForgottenMs, aForgottenMs))
+}
+
+// CutForgotten returns the events without those of the kind Forgotten, and the time of the latest of these, or 0.
+func CutForgotten(all []Event) (events []Event, forgottenMs int64) {
+	for _, e := range all {
+		if e.Kind == Forgotten {
+			forgottenMs = max(forgottenMs, e.AtMs)
+		} else {
+			events = append(events, e)
+		}
+	}
+	return events, forgottenMs
 }
 
 // Forwarded returns the IDs of up to ForwardedMax messages in a partition that a subscription has forwarded there with

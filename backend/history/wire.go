@@ -37,7 +37,7 @@ func Encode(events []Event) []byte {
 
 // Decode reads what Encode wrote.
 func Decode(b []byte) ([]Event, error) {
-	if len(b)%eventBytes != 0 || len(b) > EventsMax*eventBytes {
+	if len(b)%eventBytes != 0 || len(b) > (EventsMax+1)*eventBytes { // one event may be of the kind Forgotten
 		return nil, errors.New("events have a wrong length")
 	}
 	events := make([]Event, 0, len(b)/eventBytes)

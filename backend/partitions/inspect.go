@@ -284,15 +284,19 @@ type HistoryReader interface {
 	History(ctx context.Context, slot uint16, partition queue.PartitionID, message [16]byte) ([]history.Event, error)
 }
 
-// History returns the events of the message with the given ID in one queue, as far as the hosts still have them. If
-// some partitions are unreachable, it may return both events and an error.
+// History returns the events of the message with the given ID in one queue, as far as the hosts still have them. They
+// may lack events until forgottenMs. If some partitions are unreachable, it may return both events and an error.
 func History(ctx context.Context, hosts HistoryReader, record *catalog.Queue,
-	message [16]byte) (all []history.Event, err error) {
+	message [16]byte) (all []history.Event, forgottenMs int64, err error) {
 	for partition, slot := range record.Slots {
 		events, partitionErr := hosts.History(ctx, slot, IDOf(record, partition), message)
 		all = append(all, events...)
 		err = errors.Join(err, partitionErr)
 	}
 	slices.SortStableFunc(all, func(a, b history.Event) int { return cmp.Compare(a.AtMs, b.AtMs) })
-	return all, err
+	all, forgottenMs = history.CutForgotten(all)
+	if forgottenMs < max(record.CreatedMs, record.ImportedMs) {
+		forgottenMs = 0
+	}
+	return all, forgottenMs, err
 }

@@ -34,14 +34,15 @@ type Registry interface {
 // timelineQueuesMax is the largest number of queues that are searched for one message.
 const timelineQueuesMax = 20
 
-// Timeline returns those events of a message that the hosts still remember, in order of time. If some hosts are
-// unreachable, it may return both events and an error.
+// Timeline returns those events of a message that the hosts still remember, in order of time. It may lack events until
+// forgottenMs, which is 0 if the message was sent later. If some hosts are unreachable, it may return both events and
+// an error.
 //
 // The search begins in the named queue, and spreads in two directions: to the queue's dead-letter queue, and to the
 // queues that use it as their dead-letter queue.
 func Timeline(
 	ctx context.Context, queues Registry, hosts HistoryReader, account, name string, message [16]byte,
-) (timeline []TimelineEvent, err error) {
+) (timeline []TimelineEvent, forgottenMs int64, err error) {
 	names := []string{name} // the queues to search, to which the loop appends
 	for i := 0; i < len(names) && i < timelineQueuesMax; i++ {
 		record, queueErr := queues.GetQueue(ctx, account, names[i])
@@ -49,9 +50,10 @@ func Timeline(
 			continue // a related queue was deleted
 		}
 		if queueErr != nil {
-			return timeline, errors.Join(err, queueErr)
+			return timeline, forgottenMs, errors.Join(err, queueErr)
 		}
-		events, queueErr := History(ctx, hosts, record, message)
+		events, queueForgottenMs, queueErr := History(ctx, hosts, record, message)
+		forgottenMs = max(forgottenMs, queueForgottenMs)
 		err = errors.Join(err, queueErr)
 		deadLetter := SettingsOf(record).Redrive.Target.Name
 		for _, e := range events {
@@ -80,7 +82,10 @@ func Timeline(
 		}
 	}
 	slices.SortStableFunc(timeline, func(a, b TimelineEvent) int { return cmp.Compare(a.AtMs, b.AtMs) })
-	return timeline, err
+	if len(timeline) > 0 && timeline[0].Kind == history.Sent && timeline[0].AtMs > forgottenMs {
+		forgottenMs = 0
+	}
+	return timeline, forgottenMs, err
 }
 
 // Histories returns the HistoryReader of the client.
@@ -115,7 +120,7 @@ func OutcomesSince(
 	ctx context.Context, hosts HistoryReader, record *catalog.Queue, messages [][16]byte, sinceMs int64,
 ) (outcomes MessageOutcomes, err error) {
 	for _, message := range messages {
-		events, err := History(ctx, hosts, record, message)
+		events, _, err := History(ctx, hosts, record, message)
 		if err != nil {
 			return MessageOutcomes{}, err
 		}

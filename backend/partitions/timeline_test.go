@@ -57,7 +57,7 @@ func TestLifeGoesOnInOtherQueues(t *testing.T) {
 		"other": {},
 	}
 	for _, name := range []string{"orders", "dead"} {
-		life, err := Timeline(t.Context(), l, l, "1", name, [16]byte{1})
+		life, _, err := Timeline(t.Context(), l, l, "1", name, [16]byte{1})
 		require.NoError(t, err)
 		var told []string
 		for i := range life {
@@ -69,10 +69,10 @@ func TestLifeGoesOnInOtherQueues(t *testing.T) {
 			"orders: received too often: on its way to the dead-letter queue dead", "dead: came from another queue",
 		}, told)
 	}
-	life, err := Timeline(t.Context(), l, l, "1", "other", [16]byte{1})
+	life, _, err := Timeline(t.Context(), l, l, "1", "other", [16]byte{1})
 	require.NoError(t, err)
 	require.Empty(t, life)
-	_, err = Timeline(t.Context(), l, l, "1", "none", [16]byte{1})
+	_, _, err = Timeline(t.Context(), l, l, "1", "none", [16]byte{1})
 	require.ErrorIs(t, err, metadata.ErrNoSuchQueue)
 
 	orders, err := l.GetQueue(t.Context(), "1", "orders")

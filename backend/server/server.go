@@ -16,6 +16,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 	"chasqui/node/meter"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
@@ -349,5 +350,9 @@ func (s *Server) history(call *rpc.Call) {
 		call.Reply(response)
 		return
 	}
-	call.Reply(history.Encode(slot.History(request.Partition, request.MessageID)))
+	events, forgottenMs := slot.History(request.Partition, request.MessageID)
+	if forgottenMs != 0 && call.CallerLevel() >= feature.ForgottenHistory {
+		events = append(events, history.Event{Kind: history.Forgotten, AtMs: forgottenMs})
+	}
+	call.Reply(history.Encode(events))
 }

@@ -26,12 +26,13 @@ func (s *Slot) Groups(ctx context.Context, id queue.PartitionID,
 }
 
 // History returns the events that this replica remembers of the message with the given ID, such as its send and its
-// receives. It works on followers too.
-func (s *Slot) History(id queue.PartitionID, message [16]byte) []history.Event {
+// receives. It may lack events until forgottenMs. It works on followers too.
+func (s *Slot) History(id queue.PartitionID, message [16]byte) (events []history.Event, forgottenMs int64) {
 	s.mu.Lock()
 	pages := s.history.Pages()
+	forgottenMs = s.history.MissedUntilMs()
 	s.mu.Unlock()
-	return pages.Of(id, message)
+	return pages.Of(id, message), max(forgottenMs, pages.ArrivedMs(id))
 }
 
 // Forwarded returns the IDs in the history of a partition that begin with one of the prefixes.

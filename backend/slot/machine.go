@@ -174,6 +174,7 @@ func (m *machine) Restore(r io.Reader) error {
 		return err
 	}
 	s := (*Slot)(m)
+	s.history.Miss(s.state.NowMs())
 	s.computeSize()
 	s.markInstalled() // for the prefetch that has copied this snapshot's segments (spill_install.go)
 	signal(s.migrantsWake)

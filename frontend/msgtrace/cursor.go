@@ -27,6 +27,10 @@ type cursor struct {
 	Scan   string `json:"n"`
 	Copies int    `json:"k"`
 
+	// The hosts may lack events until ForgottenMs. SentMs is the earliest send of a message that was found, or 0.
+	ForgottenMs int64 `json:"fm,omitempty"`
+	SentMs      int64 `json:"sm,omitempty"`
+
 	// AsText says that no message has the query as its ID, so that the search has begun again for the text.
 	AsText bool `json:"t"`
 	// Found says that the search has returned a copy or an event.

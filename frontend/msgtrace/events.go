@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/backend/history"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
@@ -45,11 +46,15 @@ func (s *Search) trace(ctx context.Context, at *place, id protocol.MessageID) {
 		return
 	}
 
-	timeline, err := partitions.Timeline(ctx, permitted{s.Cluster}, s.Cluster, at.Account, at.Name, id)
+	timeline, forgottenMs, err := partitions.Timeline(ctx, permitted{s.Cluster}, s.Cluster, at.Account, at.Name, id)
 	if err != nil {
 		s.noteLostHistory(at, err)
 	}
+	s.cursor.ForgottenMs = max(s.cursor.ForgottenMs, forgottenMs)
 	for i := range timeline {
+		if timeline[i].Kind == history.Sent {
+			s.noteSent(timeline[i].AtMs)
+		}
 		hash := hashIn(timeline[i].Queue)
 		if slices.Contains(before, hash) {
 			continue
@@ -65,6 +70,26 @@ func (s *Search) trace(ctx context.Context, at *place, id protocol.MessageID) {
 		s.page.Events = append(s.page.Events, event)
 		s.cursor.Found = true
 	}
+}
+
+// noteSent notes when a message that the search has found was sent. It has no earlier events.
+func (s *Search) noteSent(atMs int64) {
+	if s.cursor.SentMs == 0 || atMs < s.cursor.SentMs {
+		s.cursor.SentMs = atMs
+	}
+}
+
+// noteForgottenHistory ends a search. It adds a gap unless the hosts remember all events since the first send.
+func (s *Search) noteForgottenHistory() {
+	if s.cursor.ForgottenMs != 0 && s.cursor.ForgottenMs >= s.cursor.SentMs {
+		s.page.Gaps = append(s.page.Gaps, ForgottenGap(s.cursor.ForgottenMs))
+	}
+}
+
+// ForgottenGap says that the hosts may lack events until a time.
+func ForgottenGap(untilMs int64) Gap {
+	until := time.UnixMilli(untilMs).UTC().Format("2006-01-02T15:04:05.000Z")
+	return Gap{Limited, "the history", "until " + until, "the hosts keep only the latest events, and only in memory"}
 }
 
 // namesOnlyQueuesOf is false if the text of an event names a dead-letter queue that has no event in the timeline. The

@@ -66,7 +66,7 @@ func (s *Search) Run(ctx context.Context) (*Page, error) {
 		}
 		if s.cursor.Place == len(s.plan.places) && s.id != nil && !s.cursor.Found {
 			s.id = nil
-			s.cursor = cursor{AsText: true, Told: s.cursor.Told}
+			s.cursor = cursor{AsText: true, Told: s.cursor.Told, ForgottenMs: s.cursor.ForgottenMs}
 		}
 		if s.cursor.Place < len(s.plan.places) && (node.Since(s.Clock, began) > pagePatience || s.bytes > pageBytesMax) {
 			s.cursor.Check = s.cursor.checkOf(s.plan.places)
@@ -75,6 +75,7 @@ func (s *Search) Run(ctx context.Context) (*Page, error) {
 			return &s.page, err
 		}
 	}
+	s.noteForgottenHistory()
 	return &s.page, nil
 }
 
@@ -321,6 +322,7 @@ func (s *Search) addCopy(ctx context.Context, at *place, m peek.Message) {
 	default:
 		found.Status = "not delivered yet"
 	}
+	s.noteSent(m.Sent.UnixMilli())
 	s.page.Copies = append(s.page.Copies, found)
 	s.bytes += len(m.Body)
 	s.cursor.Found = true

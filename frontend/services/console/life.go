@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"chasqui/backend/history"
 	"chasqui/backend/partitions"
@@ -49,7 +51,8 @@ func (c *Console) life(q *pageRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	moments, err := partitions.Timeline(q.r.Context(), registry{c}, c.Lives, c.visitorOf(q).Account, q.text("name"), id)
+	account := c.visitorOf(q).Account
+	moments, forgottenMs, err := partitions.Timeline(q.r.Context(), registry{c}, c.Lives, account, q.text("name"), id)
 	if err != nil && (len(moments) == 0 || errors.Is(err, metadata.ErrNoSuchQueue)) {
 		return nil, err
 	}
@@ -58,6 +61,10 @@ func (c *Console) life(q *pageRequest) (any, error) {
 		view := lifeOf(i, &moments[i].Event)
 		view.Text, view.Queue = moments[i].Text, moments[i].Queue
 		life = append(life, view)
+	}
+	if forgottenMs != 0 && len(life) > 0 {
+		life = append(life, lifeOf(len(life), &history.Event{Kind: history.Forgotten, AtMs: forgottenMs}))
+		slices.SortStableFunc(life, func(a, b lifeView) int { return cmp.Compare(a.At, b.At) })
 	}
 	in := ""
 	if len(moments) > 0 && !moments[len(moments)-1].Ends() {

@@ -13,6 +13,8 @@ const (
 	TaggedFields = 14
 	// ErasedBytes lets a host that is short of space erase a number of bytes of kept messages, instead of a time span.
 	ErasedBytes = 14
+	// ForgottenHistory makes a backend host say until when it has forgotten the events of messages.
+	ForgottenHistory = 14
 	// KeptFailures lets a subscription keep the messages that it could not deliver.
 	KeptFailures = 14
 	// RemovedSubscriptions lets a topic remember the endpoints that were unsubscribed.

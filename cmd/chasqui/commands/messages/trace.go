@@ -61,9 +61,9 @@ func (c *traceCommand) Run(g *cli.Global, selected *kong.Context, m *Command) er
 	found, err := c.search(g, selected, m)
 	if id, isID := peek.ParseID(c.Query); isID && len(found.Searched) == 0 && lacksFrontend(err) {
 		// An operator can still ask the backend hosts, for example during an upgrade.
-		if events, historyErr := c.historyFromHosts(g, id); len(events) > 0 {
+		if fromHosts, historyErr := c.historyFromHosts(g, id); len(fromHosts.Events) > 0 {
 			fmt.Fprintf(g.Stderr, "chasqui: warning: only the history is shown: %s\n", cli.Plain(err.Error()))
-			found.Events, err = events, historyErr
+			found, err = fromHosts, historyErr
 		}
 	}
 	isEmpty := len(found.Copies)+len(found.Events) == 0
@@ -150,17 +150,21 @@ func lacksFrontend(err error) bool {
 }
 
 // historyFromHosts returns the events of a message in the queue and its dead-letter queues.
-func (c *traceCommand) historyFromHosts(g *cli.Global, id protocol.MessageID) (events []msgtrace.Event, err error) {
-	err = c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
+func (c *traceCommand) historyFromHosts(g *cli.Global, id protocol.MessageID) (*msgtrace.Page, error) {
+	found := new(msgtrace.Page)
+	err := c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
 		return admin.Reach(func(_ *metadata.Cache, hosts *backend.Client) error {
-			timeline, err := partitions.Timeline(ctx, admin.Client, hosts, c.Account, c.Origin, id)
+			timeline, forgottenMs, err := partitions.Timeline(ctx, admin.Client, hosts, c.Account, c.Origin, id)
 			for i := range timeline {
-				events = append(events, msgtrace.EventOf(&timeline[i], id))
+				found.Events = append(found.Events, msgtrace.EventOf(&timeline[i], id))
+			}
+			if forgottenMs != 0 {
+				found.Gaps = append(found.Gaps, msgtrace.ForgottenGap(forgottenMs))
 			}
 			return err
 		})
 	})
-	return events, err
+	return found, err
 }
 
 // placesNamedMax bounds the places in a sentence.
