@@ -116,6 +116,7 @@
 //	log_groups.go           queues that keep their messages, and their consumer groups
 //	schedule_messages.go    messages that are sent repeatedly
 //	setting_conditional.go  compare-and-swap for attributes
+//	setting_pushurl.go      the token in ChasquiPushUrl
 //	setting_tags.go         tags that set attributes
 //	compat_attributes.go    accepts the attributes that ElasticMQ accepts
 //	compat_ondemand.go      creates missing queues, as ElasticMQ does

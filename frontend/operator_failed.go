@@ -43,17 +43,25 @@ func (s *Server) authorizeFailed(ctx context.Context, c *caller, subscription qu
 	name, _ := catalog.ParseTopicRecord(subscription.Name)
 	call := &serviceCall{s: s, c: c}
 	topic, err := call.Lookup(ctx, subscription.Account, catalog.TopicRecord(name))
-	if errors.Is(err, metadata.ErrNoSuchQueue) {
+	described := new(msgtrace.Topic)
+	switch {
+	case errors.Is(err, metadata.ErrNoSuchQueue):
 		topic = &catalog.Queue{Account: subscription.Account, Name: catalog.TopicRecord(name)}
-	} else if err != nil {
+	case err != nil:
 		return err
-	}
-	for _, action := range msgtrace.ManageActions() {
-		if err := call.Authorize(s.services.topics.API(), action, topic); err != nil {
+	default:
+		described, err = s.services.topics.Describe(ctx, topic)
+		if err != nil {
 			return err
 		}
 	}
-	return nil
+	var subscriber msgtrace.Endpoint // a missing subscription has no failed deliveries
+	for _, sub := range described.Subscriptions {
+		if sub.Record.Name == subscription.Name {
+			subscriber = sub.Endpoint()
+		}
+	}
+	return msgtrace.AuthorizeManager(&traceCluster{server: s, caller: c, state: &c.requestState}, topic, subscriber)
 }
 
 // scanFailed is scanForOperator for a subscription. Its only moving messages are failed deliveries that are replayed.

@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/msgtrace"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -173,9 +174,22 @@ func (t *traceCluster) Authorize(action string, record *catalog.Queue) error {
 		err = t.server.authorize(t.caller, action, record)
 	}
 	if denial, ok := errors.AsType[*apierror.Error](err); ok && denial.Kind == apierror.AccessDenied {
-		return fmt.Errorf("%w: %s", msgtrace.ErrDenied, denial.Message)
+		return fmt.Errorf("%w: %w", msgtrace.ErrDenied, denial)
 	}
 	return err
+}
+
+func (t *traceCluster) AuthorizeSubscribe(topic *catalog.Queue, to msgtrace.Endpoint) error {
+	if !t.state.needsAuthorization() {
+		return nil
+	}
+	scheme, _, _ := strings.Cut(to.URL, ":")
+	t.caller.conditions = policy.SubscribeConditions(strings.ToLower(scheme), to.URL)
+	if to.URL == "" {
+		t.caller.conditions = policy.SubscribeConditions("sqs", t.server.queueARN(to.Queue.Account, to.Queue.Name))
+	}
+	defer func() { t.caller.conditions = nil }()
+	return t.Authorize("Subscribe", topic)
 }
 
 func (t *traceCluster) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*peek.Page, error) {

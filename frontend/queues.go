@@ -108,6 +108,7 @@ func (s *Server) newCreateRequest(ctx context.Context, c *caller,
 	if err := s.prepareAttributes(ctx, c.account, req.QueueName, &patch); err != nil {
 		return nil, "", err
 	}
+	storePushURLTag(tags, patch.Values.PushUrl)
 	// When chasqui's own tools create a dead-letter queue, they choose its retention. markImplicitRetention adds a tag
 	// that says so. For a queue with that tag, createOrMatch also accepts the default retention (redrive_retention.go).
 	request = &metadata.CreateRequest{Account: c.account, Name: req.QueueName, Attributes: patch.Values,
@@ -308,6 +309,12 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 
 	forClients := *record
 	forClients.Attributes.Policy = s.policyForClients(record.Attributes.Policy)
+	if slices.Contains(req.AttributeNames, "All") || slices.Contains(req.AttributeNames, pushURLAttribute) {
+		forClients.Attributes.PushUrl, err = s.pushURLFor(ctx, c, record, record.Attributes.PushUrl)
+		if err != nil {
+			return nil, err
+		}
+	}
 	v := queueView{
 		record: &forClients,
 		arn:    s.queueARN(record.Account, record.Name),

@@ -190,18 +190,23 @@ func (r *registry) appendComputed(pairs []protocol.Pair, record *catalog.Queue, 
 // service act on the queue, so the caller must be allowed to do what the service will do. For example, a push URL makes
 // a service receive and delete the queue's messages. To set one, the caller needs permission to receive and to delete.
 func (s *Server) authorizeServiceAttributes(c *caller, record *catalog.Queue, attributes []protocol.Pair) error {
-	for _, ofService := range s.services.attributes {
-		belongsToService := func(p protocol.Pair) bool { return strings.HasPrefix(p.Name, ofService.Prefix) }
-		if !slices.ContainsFunc(attributes, belongsToService) {
-			continue
-		}
-		for _, action := range ofService.Actions {
-			if err := s.authorize(c, action, record); err != nil {
-				return err
-			}
+	for _, action := range s.serviceActionsFor(attributes) {
+		if err := s.authorize(c, action, record); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// serviceActionsFor returns the actions that services execute on a queue that has the given attributes.
+func (s *Server) serviceActionsFor(attributes []protocol.Pair) (actions []string) {
+	for _, ofService := range s.services.attributes {
+		belongsToService := func(p protocol.Pair) bool { return strings.HasPrefix(p.Name, ofService.Prefix) }
+		if slices.ContainsFunc(attributes, belongsToService) {
+			actions = append(actions, ofService.Actions...)
+		}
+	}
+	return actions
 }
 
 // prepareAttributes lets services reject or complete the new attributes of a queue, and then encrypts those that are
@@ -227,7 +232,7 @@ func (s *Server) prepareAttributes(ctx context.Context, account, name string, pa
 		}
 		*secret = encrypted
 	}
-	return nil
+	return s.encryptPushURL(ctx, account, name, &patch.Values)
 }
 
 // operationOf returns the implementation of a request's action. For a service's API, it also sets c.serviceOp.

@@ -49,7 +49,7 @@ func (s *Server) setAttributesIf(ctx context.Context, header string,
 		if err != nil {
 			return nil, err
 		}
-		if err := s.checkPrecondition(header, record, &request); err != nil {
+		if err := s.checkPrecondition(ctx, header, record, &request); err != nil {
 			return nil, err
 		}
 		request.IfVersion = record.Version
@@ -66,13 +66,21 @@ func (s *Server) setAttributesIf(ctx context.Context, header string,
 //
 // The request may be a retry whose first attempt has succeeded. So it is no conflict if an attribute already has its
 // requested value.
-func (s *Server) checkPrecondition(header string, record *catalog.Queue, request *metadata.SetRequest) error {
-	viewOf := func(a catalog.Attributes) *queueView {
+func (s *Server) checkPrecondition(ctx context.Context, header string, record *catalog.Queue,
+	request *metadata.SetRequest) error {
+	viewOf := func(a catalog.Attributes) (_ *queueView, err error) {
 		a.Policy = s.policyForClients(a.Policy)
-		return &queueView{record: &catalog.Queue{FIFO: record.FIFO, Attributes: a}}
+		a.PushUrl, err = s.keys.ShownURL(ctx, record, a.PushUrl)
+		return &queueView{record: &catalog.Queue{FIFO: record.FIFO, Attributes: a}}, err
 	}
-	before := viewOf(record.Attributes)
-	after := viewOf(request.Attributes)
+	before, err := viewOf(record.Attributes)
+	if err != nil {
+		return err
+	}
+	after, err := viewOf(request.Attributes)
+	if err != nil {
+		return err
+	}
 
 	current := map[string]string{}   // the value of each attribute that a precondition may name
 	requested := map[string]string{} // the values that the request sets

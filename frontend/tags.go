@@ -24,7 +24,14 @@ func (s *Server) listQueueTags(ctx context.Context, c *caller,
 	}
 	response := new(protocol.TagsResponse)
 	for _, key := range slices.Sorted(maps.Keys(record.Tags)) {
-		response.Tags = append(response.Tags, protocol.Pair{Name: key, Value: record.Tags[key]})
+		tag := protocol.Pair{Name: key, Value: record.Tags[key]}
+		if key == catalog.PushURLTag {
+			tag.Value, err = s.pushURLTagFor(ctx, c, record)
+			if err != nil {
+				return nil, err
+			}
+		}
+		response.Tags = append(response.Tags, tag)
 	}
 	return response, nil
 }
@@ -51,6 +58,7 @@ func (s *Server) tagQueue(ctx context.Context, c *caller, req *protocol.TagQueue
 	if err != nil {
 		return nil, err
 	}
+	storePushURLTag(tags, patch.Values.PushUrl)
 	return s.changeQueue(ctx, c, metadata.SetRequest{
 		Account: account, Name: name, Tags: tags, Attributes: patch.Values, Given: patch.Given,
 	})

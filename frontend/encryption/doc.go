@@ -21,5 +21,6 @@
 //	backup.go    keys that sign a backup. backupneeds.go finds the keys that its restore needs
 //	passphrase.go  the copy of the keyring that a backup carries
 //	restore.go   re-encrypting the records of a backup whose keys are retired, or from another keyring
+//	url.go       the URLs of pushes and subscribers, which may have tokens
 //	secret.go    secrets of access keys and queues. Commands that create access keys have no keyring and ask a frontend
 package encryption

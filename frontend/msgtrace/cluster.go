@@ -26,6 +26,8 @@ type Cluster interface {
 
 	// Authorize checks an action of SQS on a queue, or of SNS on a topic. Error: ErrDenied.
 	Authorize(action string, record *catalog.Queue) error
+	// AuthorizeSubscribe checks a Subscribe to a topic, with its condition keys. Error: ErrDenied.
+	AuthorizeSubscribe(topic *catalog.Queue, to Endpoint) error
 
 	// The other methods check no permissions.
 	Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*peek.Page, error)
@@ -43,6 +45,12 @@ type Topic struct {
 	Subscriptions []Subscription
 }
 
+// Endpoint is a queue, or the URL of an HTTP server.
+type Endpoint struct {
+	Queue queue.Target
+	URL   string
+}
+
 // Subscription is a confirmed subscription of a topic.
 type Subscription struct {
 	// Record is the internal queue in which messages wait for the subscriber.
@@ -51,7 +59,12 @@ type Subscription struct {
 	// Subscriber is the name of its queue, or the host of an HTTP server. Queue is zero for a server.
 	Subscriber        string
 	Queue, DeadLetter queue.Target
+	// URL is the complete address of a server.
+	URL string
 	// View gives a message of the internal queue the content with which it was published. It returns false if the message
 	// is not meant for the subscriber.
 	View func(m *peek.Message) bool
 }
+
+// Endpoint returns where the subscription delivers.
+func (s *Subscription) Endpoint() Endpoint { return Endpoint{Queue: s.Queue, URL: s.URL} }

@@ -33,9 +33,11 @@ type place struct {
 	// label names the place to a caller who may read it, and alias to any other. An alias of "" says that the caller may
 	// not even know that the place exists.
 	label, alias string
-	// The caller needs these actions on the queue or the topic named guard.
-	guard   queue.Target
-	actions []string
+	// guard is the queue from which the caller must be allowed to receive. If it is a topic, the caller must be allowed to
+	// manage the subscription of managed, or else to replay the archive to one of replayTargets.
+	guard         queue.Target
+	managed       Endpoint
+	replayTargets []Endpoint
 
 	// view is set for the archive and the subscriptions of a topic. since is the beginning of an archive.
 	view  func(m *peek.Message) bool
@@ -47,9 +49,14 @@ type place struct {
 func (p *place) isQueue() bool   { return p.view == nil }
 func (p *place) isArchive() bool { return !p.since.IsZero() }
 
-// ManageActions returns the permissions on a topic with which a caller can redirect the messages of its subscriptions.
-// So that caller may also read their failed deliveries, and replay them.
-func ManageActions() []string { return []string{"Subscribe", "SetSubscriptionAttributes"} }
+// AuthorizeManager returns ErrDenied unless the caller could redirect the messages of a subscription. Such a caller may
+// also read its failed deliveries, and replay them.
+func AuthorizeManager(cluster Cluster, topic *catalog.Queue, subscriber Endpoint) error {
+	if err := cluster.Authorize("SetSubscriptionAttributes", topic); err != nil {
+		return err
+	}
+	return cluster.AuthorizeSubscribe(topic, subscriber)
+}
 
 // plan has the places of a search, in the order in which they are visited.
 type plan struct {
@@ -131,14 +138,6 @@ func (p *plan) addTopic(ctx context.Context, record *catalog.Queue) error {
 	name := catalog.DisplayName(record.Name)
 	p.hiddenAlias = "other places behind " + name
 
-	if !topic.ArchiveStart.IsZero() { // whoever may subscribe may have the archive replayed
-		label := "the archive of " + name
-		p.places = append(p.places, place{
-			Target: target, label: label, alias: label, guard: target, actions: []string{"Subscribe"},
-			view: topic.ViewArchived, since: topic.ArchiveStart,
-		})
-	}
-
 	subscriptions := slices.SortedStableFunc(slices.Values(topic.Subscriptions), func(a, b Subscription) int {
 		return cmp.Compare(a.Subscriber, b.Subscriber)
 	})
@@ -147,19 +146,26 @@ func (p *plan) addTopic(ctx context.Context, record *catalog.Queue) error {
 		p.gaps = append(p.gaps, Gap{Limited, "further subscribers of", name,
 			fmt.Sprintf("a search covers %d. Search their queues by name", subscriptionsMax)})
 	}
+	if !topic.ArchiveStart.IsZero() { // the caller could have the archive replayed to a queue, and receive it there
+		label := "the archive of " + name
+		p.places = append(p.places, place{
+			Target: target, label: label, alias: label, guard: target, replayTargets: p.replayTargets(subscriptions),
+			view: topic.ViewArchived, since: topic.ArchiveStart,
+		})
+	}
 	for _, sub := range subscriptions {
 		label := name + " for " + sub.Subscriber
 		waiting := place{
 			Target: queue.Target{Account: sub.Record.Account, Name: sub.Record.Name}, label: label, view: sub.View,
-			guard: sub.Queue, actions: []string{"ReceiveMessage"}, alias: alias(label),
+			guard: sub.Queue, alias: alias(label),
 		}
 		if sub.Queue.Name == "" {
-			waiting.guard, waiting.actions = target, ManageActions()
+			waiting.guard, waiting.managed = target, sub.Endpoint()
 		}
 		p.places = append(p.places, waiting)
 		if sub.Record.Attributes.KeepDeleted > 0 { // the queue's consumers must not see what its policy has rejected
 			failed := waiting
-			failed.guard, failed.actions, failed.failedOf = target, ManageActions(), sub.ARN
+			failed.guard, failed.managed, failed.failedOf = target, sub.Endpoint(), sub.ARN
 			failed.alias = alias("the failed deliveries of " + label)
 			p.places = append(p.places, failed)
 		}
@@ -174,6 +180,18 @@ func (p *plan) addTopic(ctx context.Context, record *catalog.Queue) error {
 	return nil
 }
 
+// anyQueue stands for all queues of an account. No queue has this name, so only a wildcard in a policy matches it.
+const anyQueue = "*"
+
+// replayTargets returns the queues through which the caller might read the archive of a topic.
+func (p *plan) replayTargets(subscriptions []Subscription) []Endpoint {
+	targets := []Endpoint{{Queue: queue.Target{Account: p.account, Name: anyQueue}}}
+	for _, sub := range subscriptions {
+		targets = append(targets, sub.Endpoint())
+	}
+	return targets
+}
+
 // addQueue adds a queue, unless the target is zero or the plan has it.
 func (p *plan) addQueue(target queue.Target, alias string) {
 	if target.Name == "" {
@@ -184,7 +202,7 @@ func (p *plan) addQueue(target queue.Target, alias string) {
 		return
 	}
 	p.places = append(p.places, place{
-		Target: target, label: p.nameOf(target), alias: alias, guard: target, actions: []string{"ReceiveMessage"},
+		Target: target, label: p.nameOf(target), alias: alias, guard: target,
 	})
 }
 
@@ -217,22 +235,43 @@ func (p *plan) addDeadLetterQueues(ctx context.Context) error {
 	return nil
 }
 
-// authorize returns an error unless the caller may read a place. If the queue that guards the place does not exist, the
-// caller's own policies decide.
+// authorize returns an error unless the caller may read a place.
 func (p *plan) authorize(ctx context.Context, at *place) error {
-	guard, err := p.find(ctx, at.guard)
-	if err != nil {
+	guard, err := p.guardNamed(ctx, at.guard)
+	switch {
+	case err != nil:
 		return err
+	case at.managed != Endpoint{}:
+		return AuthorizeManager(p.cluster, guard, at.managed)
+	case !at.isArchive():
+		return p.cluster.Authorize("ReceiveMessage", guard)
 	}
-	if guard == nil {
-		guard = &catalog.Queue{Account: at.guard.Account, Name: at.guard.Name}
-	}
-	for _, action := range at.actions {
-		if err := p.cluster.Authorize(action, guard); err != nil {
+	for _, target := range at.replayTargets {
+		if err := p.authorizeReplay(ctx, guard, target); !errors.Is(err, ErrDenied) {
 			return err
 		}
 	}
-	return nil
+	return ErrDenied
+}
+
+// authorizeReplay returns an error unless the caller may subscribe a queue to a topic, and receive from it.
+func (p *plan) authorizeReplay(ctx context.Context, topic *catalog.Queue, to Endpoint) error {
+	if err := p.cluster.AuthorizeSubscribe(topic, to); err != nil {
+		return err
+	}
+	record, err := p.guardNamed(ctx, to.Queue)
+	if err != nil {
+		return err
+	}
+	return p.cluster.Authorize("ReceiveMessage", record)
+}
+
+// guardNamed returns the record whose policy guards a place. If it does not exist, the caller's own policies decide.
+func (p *plan) guardNamed(ctx context.Context, target queue.Target) (record *catalog.Queue, err error) {
+	if target.Name != anyQueue {
+		record, err = p.find(ctx, target)
+	}
+	return cmp.Or(record, &catalog.Queue{Account: target.Account, Name: target.Name}), err
 }
 
 // authorizeAny returns ErrDenied if the caller may read no place at all.

@@ -212,7 +212,7 @@ func TestASearchOfAFIFOTopicRespectsFiltersAndTheArchive(t *testing.T) {
 
 			allow(t, identities, "sqs:ReceiveMessage small.fifo")
 			require.Empty(t, follow(t, ann, "", topic, query).Copies)
-			allow(t, identities, "sns:Subscribe orders.fifo")
+			allow(t, identities, "sns:Subscribe orders.fifo", "sqs:ReceiveMessage small.fifo")
 			require.Len(t, follow(t, ann, "", topic, query).Copies, 1)
 		}
 

@@ -27,7 +27,27 @@ func RedactURL(address string) string {
 	if isBare && (u.Path == "" || u.Path == "/" || queuePath.MatchString(u.Path)) {
 		return server + u.Path
 	}
-	return server + "/****"
+	return server + redactedPath
+}
+
+// PushURLTag is the key of the tag that sets PushUrl.
+const PushURLTag = "chasqui:" + attributeNamePushURL
+
+const redactedPath = "/****"
+
+// IsRedactedURL reports whether a URL has the path that RedactURL puts in the place of a token. The stored form of an
+// encrypted URL has it too.
+func IsRedactedURL(address string) bool {
+	if !strings.Contains(address, redactedPath) {
+		return false
+	}
+	u, err := url.Parse(address)
+	return err == nil && u.Path == redactedPath
+}
+
+// MayHaveToken reports whether a URL is complete, and has more than RedactURL shows.
+func MayHaveToken(address string) bool {
+	return RedactURL(address) != address && !IsRedactedURL(address)
 }
 
 // urlInText matches a URL without the punctuation that follows it.
@@ -36,8 +56,8 @@ var urlInText = regexp.MustCompile(`(?i)https?://\S*[^\s.,:;"')]`)
 // RedactURLs applies RedactURL to all URLs in a text.
 func RedactURLs(text string) string { return urlInText.ReplaceAllStringFunc(text, RedactURL) }
 
-// ShownChanges returns Changed as it may be logged and shown. The trail itself has complete URLs, as the records of
-// queues do.
+// ShownChanges returns Changed as it may be logged and shown. The trail itself has URLs as the records of queues do,
+// which may be in plain text.
 func (e *Event) ShownChanges() map[string]string {
 	shown := maps.Clone(e.Changed)
 	for _, name := range []string{attributeNamePushURL, attributeNameSourceURL} {

@@ -41,9 +41,9 @@ func exportBackup(ctx context.Context, c *Command, g *cli.Global, e *exporter) e
 	}
 	e.isBackup = true
 	e.queues = b.QueueRecords()
-	defer e.useKeys(keyring, func(_ context.Context, account string) ([]*catalog.DataKey, error) {
+	e.closeKeys = e.useKeys(keyring, func(_ context.Context, account string) ([]*catalog.DataKey, error) {
 		return b.DataKeys(account), nil
-	})()
+	})
 
 	selects := func(q *catalog.Queue) bool { return e.selects(q.Account, q.Name) }
 	for _, missing := range b.Missing(selects) {

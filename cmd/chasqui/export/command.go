@@ -145,11 +145,13 @@ func (c *Command) Run(g *cli.Global) error {
 		return err
 	}
 	defer e.shown.Stop()
+	e.closeKeys = func() {}
+	defer func() { e.closeKeys() }()
 	if err := errors.Join(export(ctx, c, g, e), e.shown.Clear()); err != nil {
 		return err
 	}
 	if c.Queue == "" {
-		err = e.declare()
+		err = e.declare(ctx)
 	} else {
 		err = finishQueue(c, g, e)
 	}
@@ -197,7 +199,7 @@ func exportHosts(ctx context.Context, c *Command, g *cli.Global, e *exporter, ho
 	if err != nil {
 		return err
 	}
-	defer closeKeys()
+	e.closeKeys = closeKeys
 	if err := e.readAll(ctx, hosts); err != nil {
 		return err
 	}

@@ -2,12 +2,14 @@ package export
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -48,19 +50,20 @@ type exported struct {
 
 // exporter is one run of the command.
 type exporter struct {
-	host    node.Host // whose disk is the folder for the files
-	shown   *cli.Progress
-	keys    *encryption.DataKeys
-	keyring *encryption.Keyring              // nil if there is none
-	openers map[string]*encryption.Decrypter // by account
-	catalog *catalog.Catalog                 // nil if it was not read from a folder
-	queues  []*catalog.Queue                 // of that catalog, also those in shards
-	placed  map[placedReplica]uint16         // the slots of the replicas that the hosts should have
-	files   map[string]*exported             // by name
-	written map[writtenMessage]bool          // the messages that were read
-	numbers map[queue.Target]uint32          // of queues
-	slots   map[queue.PartitionID]int        // in which of the slots a partition was found
-	damaged []string                         // what is damaged or missing
+	host      node.Host // whose disk is the folder for the files
+	shown     *cli.Progress
+	keys      *encryption.DataKeys
+	closeKeys func()
+	keyring   *encryption.Keyring              // nil if there is none
+	openers   map[string]*encryption.Decrypter // by account
+	catalog   *catalog.Catalog                 // nil if it was not read from a folder
+	queues    []*catalog.Queue                 // of that catalog, also those in shards
+	placed    map[placedReplica]uint16         // the slots of the replicas that the hosts should have
+	files     map[string]*exported             // by name
+	written   map[writtenMessage]bool          // the messages that were read
+	numbers   map[queue.Target]uint32          // of queues
+	slots     map[queue.PartitionID]int        // in which of the slots a partition was found
+	damaged   []string                         // what is damaged or missing
 
 	// found has the queues of which a slot has a partition. It and inTransit are for transit.go.
 	found     map[queue.Target]bool
@@ -124,7 +127,7 @@ func (e *exporter) open(g *cli.Global, folder string) (*datadir.Stopped, error) 
 
 // declare writes the files that declare the queues and topics of each account, as far as the catalog was read from
 // folders.
-func (e *exporter) declare() error {
+func (e *exporter) declare(ctx context.Context) error {
 	type account struct {
 		queues []queuefile.Queue
 		topics []queuefile.Topic
@@ -142,7 +145,13 @@ func (e *exporter) declare() error {
 		}
 		topic, subscription := catalog.ParseTopicRecord(q.Name)
 		if topic == "" {
-			declared, _ := queuefile.Describe(q.Name, q.Account, frontend.DeclaredAttributes(q), q.Tags)
+			opened := *q
+			opened.Attributes.PushUrl = e.plainURL(ctx, q, q.Attributes.PushUrl)
+			opened.Tags = maps.Clone(q.Tags)
+			if catalog.IsRedactedURL(q.Tags[catalog.PushURLTag]) {
+				opened.Tags[catalog.PushURLTag] = e.plainURL(ctx, q, cmp.Or(q.Attributes.PushUrl, q.SuspendedURLs.PushUrl))
+			}
+			declared, _ := queuefile.Describe(q.Name, q.Account, frontend.DeclaredAttributes(&opened), opened.Tags)
 			its.queues = append(its.queues, declared)
 			continue
 		}
@@ -162,6 +171,7 @@ func (e *exporter) declare() error {
 			}
 			its.topics = append(its.topics, declared)
 		case at >= 0:
+			set["Endpoint"] = e.plainURL(ctx, q, set["Endpoint"])
 			its.topics[at].Subscriptions = append(its.topics[at].Subscriptions, queuefile.DescribeSubscription(set, q.Account))
 		}
 	}
@@ -175,6 +185,16 @@ func (e *exporter) declare() error {
 		}
 	}
 	return nil
+}
+
+// plainURL decrypts the URL of a push or a subscriber. Without its key, the result has only the server, and
+// "chasqui queue apply" asks for the rest.
+func (e *exporter) plainURL(ctx context.Context, record *catalog.Queue, stored string) string {
+	address, err := e.keys.DecryptURL(ctx, record, stored)
+	if err != nil {
+		return catalog.RedactURL(stored)
+	}
+	return address
 }
 
 // file returns what is said of a queue's file. upTo and entry say how far the copy is complete from which messages will

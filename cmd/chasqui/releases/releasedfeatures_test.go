@@ -183,6 +183,8 @@ func (f *recordedFeatures) allowIntendedChanges() {
 		for _, key := range f.Settings["key ls"].(map[string]any)["keys"].([]any) {
 			delete(key.(map[string]any), "last_used")
 		}
+		// The encryption of its URL changes the queue.
+		delete(f.Settings["attributes of tokened"].(map[string]any), "LastModifiedTimestamp")
 	}
 	if f.Level == 1 {
 		// A digest is the hash of a snapshot, and the slots' snapshots of that release have a format that is only read.

@@ -13,7 +13,8 @@
 //
 // The fetches from the sources of queues (package source) are shared in the same way.
 //
-// Customers choose the URLs, and operators restrict which addresses these may resolve to (targets.go).
+// Customers choose the URLs, and operators restrict which addresses these may resolve to (targets.go). A URL is
+// stored encrypted (secrets.go).
 //
 // A poison message must not delay other messages (pace.go, parked.go), and a slow server must not delay other queues
 // (memory.go). A backlog is received and deleted in batches (backlog.go).

@@ -122,6 +122,8 @@ func CheckURL(text string) string {
 		return "Give the URL of a server, such as https://shop.example.org/orders."
 	case u.User != nil:
 		return "It must not contain a user name or password. Requests are signed if the queue has a secret."
+	case catalog.IsRedactedURL(text):
+		return "The asterisks stand for a hidden path or token. Give the complete URL."
 	}
 	return ""
 }
@@ -135,9 +137,10 @@ const (
 	recognisedWaitMax = time.Minute
 )
 
-// isRecognised reports whether messages go to a FIFO queue elsewhere.
+// isRecognised reports whether messages may go to a FIFO queue elsewhere. An encrypted URL does not show that.
 func isRecognised(record *catalog.Queue) bool {
-	return record.Attributes.PushFormat == catalog.PushSQS && strings.HasSuffix(record.Attributes.PushUrl, ".fifo")
+	a := &record.Attributes
+	return a.PushFormat == catalog.PushSQS && (strings.HasSuffix(a.PushUrl, ".fifo") || catalog.IsRedactedURL(a.PushUrl))
 }
 
 // holdOf returns the visibility timeout of messages that are pushed.
@@ -156,7 +159,7 @@ func pushTime(record *catalog.Queue) time.Duration {
 
 // forward gives messages to a queue elsewhere.
 func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) result {
-	done, err := q.remote.Forward(ctx, record, messages, q.through, q.duty)
+	done, err := q.toRemote(ctx, record, messages)
 	r := result{outcome: served, again: done.Retry, faulty: done.Failed, inDoubt: done.InDoubt, trouble: err}
 	for i := range messages {
 		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Accepted, handle) {
@@ -339,8 +342,11 @@ func (q *queue) requestOf(ctx context.Context, record *catalog.Queue,
 			return nil, err
 		}
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, record.Attributes.PushUrl,
-		bytes.NewReader(content.body))
+	address, err := q.urlOf(ctx, record)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(content.body))
 	if err != nil {
 		return nil, errors.New("the server's URL is invalid")
 	}
@@ -361,7 +367,11 @@ func (q *queue) postTopic(ctx context.Context, record *catalog.Queue, header htt
 	body []byte) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pushTime(record))
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, record.Attributes.PushUrl, bytes.NewReader(body))
+	address, err := q.urlOf(ctx, record)
+	if err != nil {
+		return 0, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
 		return 0, errors.New("the server's URL is invalid")
 	}

@@ -75,8 +75,8 @@ type Topics interface {
 		error)
 	// DeliveryRate returns how many messages of a topic the subscriber gets in a second at most, 0 for any number.
 	DeliveryRate(ctx context.Context, queue *catalog.Queue) (int, error)
-	// SealPassword encrypts the password of a subscriber, if an earlier release has stored it in plain text.
-	SealPassword(ctx context.Context, queue *catalog.Queue) error
+	// SealSecrets encrypts the password and the endpoint in the settings of a subscription, if they are in plain text.
+	SealSecrets(ctx context.Context, queue *catalog.Queue) error
 	// Overdue reports whether a message for an HTTP server is about to expire. GiveUp is Deliver for such messages if the
 	// server cannot take them now: they go to the dead-letter queue, or are kept as failed deliveries.
 	Overdue(m *protocol.ReceivedMessage) bool

@@ -125,7 +125,7 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	if record.Attributes.PushUrl == "" { // push was switched off, and the next round ends this loop
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
-	q.sealPassword(ctx, record)
+	q.sealSecrets(ctx, record)
 	if q.isGone(record) {
 		q.host.Problems.Note(health.PushStopped, q.key.Account+"/"+q.key.Name,
 			"its server responded with 410 (Gone), so it gets no more messages")
@@ -144,6 +144,9 @@ func (q *queue) step(ctx, lasting context.Context) error {
 		return nil
 	}
 	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
+		return err
+	}
+	if _, err := q.urlOf(ctx, record); err != nil {
 		return err
 	}
 	rate := 0
@@ -249,21 +252,6 @@ func (q *queue) reserve(ctx context.Context, record *catalog.Queue, size, most i
 // release returns room.
 func (q *queue) release(record *catalog.Queue, bytes int) { q.room.give(q.holderOf(record), bytes) }
 
-// sealRetry is the time after which a failed encryption of a subscriber's password is tried again.
-const sealRetry = time.Minute
-
-// sealPassword has the password of a subscriber encrypted. That needs the catalog, so a failure must not stop
-// deliveries.
-func (q *queue) sealPassword(ctx context.Context, record *catalog.Queue) {
-	if record.Attributes.PushFormat != catalog.PushTopic || q.host.Clock.Now().Before(q.sealAt) {
-		return
-	}
-	if err := q.topics.SealPassword(ctx, record); err != nil && ctx.Err() == nil {
-		q.sealAt = q.host.Clock.Now().Add(sealRetry)
-		q.host.Log.Warn("cannot encrypt the stored password of a subscriber yet", "error", err)
-	}
-}
-
 // holderOf returns who has the room for messages that were received with a record.
 func (q *queue) holderOf(record *catalog.Queue) holder {
 	by := holder{QueueKey: q.key}
@@ -347,7 +335,7 @@ func (q *queue) reach(ctx context.Context, record *catalog.Queue) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if record.Attributes.PushFormat == catalog.PushSQS {
-		_, err := q.remote.Forward(ctx, record, nil, q.through, q.duty)
+		_, err := q.toRemote(ctx, record, nil)
 		return err
 	}
 	conn, err := q.dial(ctx, hostPort(u))

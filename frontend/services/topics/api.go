@@ -151,7 +151,7 @@ func (s *Service) setConditions(c *Caller, request protocol.Request) {
 		if to, ok := queue.ParseARN(q.Endpoint.Value); ok { // other spellings of the ARN must not get past a Deny
 			endpoints = []string{s.frontend.Rules.QueueARN(to.Account, to.Name), q.Endpoint.Value}
 		}
-		c.SetConditions(map[string][]string{policy.KeyProtocol: {q.Protocol}, policy.KeyEndpoint: endpoints})
+		c.SetConditions(policy.SubscribeConditions(q.Protocol, endpoints...))
 	}
 }
 

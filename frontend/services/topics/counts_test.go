@@ -14,6 +14,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/servicetest"
+	"chasqui/metadata/catalog"
 )
 
 // countsAfterThree publishes three messages, and returns the counts by endpoint.
@@ -32,7 +33,7 @@ func countsAfterThree(w *servicetest.World, c *servicetest.Server, arn, name str
 	require.NoError(c.T, err)
 	found := map[string]backend.Deliveries{}
 	for i, record := range records {
-		endpoint := record.Attributes.PushUrl
+		endpoint := catalog.RedactURL(record.Attributes.PushUrl)
 		if target, isQueue := queue.ParseARN(endpoint); isQueue { // whose ARN has a fixed region there
 			endpoint = frontendtest.ARNOf(target.Name)
 		}
@@ -72,7 +73,7 @@ func TestConfirmationsAndRetriesAreNotCounted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, c, topic := servicetest.NewTopic(t, "orders")
 			c.SubscribeServer(w, topic, servicetest.Answering(one.status))
-			require.Equal(t, one.want, countsAfterThree(w, c, topic, "orders")["http://shop/orders"])
+			require.Equal(t, one.want, countsAfterThree(w, c, topic, "orders")["http://shop/****"])
 		})
 	}
 }

@@ -8,7 +8,7 @@
 //	actions.go            creates, shows and changes topics
 //	subscriptions.go      creates and deletes subscriptions
 //	confirmation.go       asks endpoints whether they want to subscribe
-//	password.go           encrypts the passwords of HTTPS subscribers
+//	secrets.go            encrypts the passwords and tokens in the URLs of subscribers
 //	subscriptionlists.go  shows and changes subscriptions
 //	attributes.go         the attributes that can be set on both
 //	publish.go            handles Publish and PublishBatch

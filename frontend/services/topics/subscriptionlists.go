@@ -52,8 +52,12 @@ func (s *Service) subscriptionPage(
 		if err != nil {
 			return nil, err
 		}
+		endpoint, err := s.endpointFor(ctx, c, one)
+		if err != nil {
+			return nil, err
+		}
 		shown := sns.Subscription{
-			Endpoint: one.settings[subscriptionEndpoint], Owner: one.settings[subscriptionOwner],
+			Endpoint: endpoint, Owner: one.settings[subscriptionOwner],
 			Protocol: one.settings[subscriptionProtocol], SubscriptionArn: one.arn.String(),
 			TopicArn: one.arn.OfTopic().String(),
 		}
@@ -74,6 +78,10 @@ func (s *Service) getSubscriptionAttributes(
 		return nil, err
 	}
 	shown := maps.Clone(one.settings)
+	shown[subscriptionEndpoint], err = s.endpointFor(ctx, c, one)
+	if err != nil {
+		return nil, err
+	}
 	for _, name := range []string{
 		subscriptionToken, subscriptionUntil, subscriptionBaseURL, subscriptionAsked, subscriptionBasicAuth,
 		subscriptionSealedAuth, subscriptionReplayState,

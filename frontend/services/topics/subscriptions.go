@@ -37,7 +37,7 @@ const (
 	subscriptionBaseURL = "Base"
 	// subscriptionAsked is when an endpoint got a message with a link that has a secret.
 	subscriptionAsked = "Asked"
-	// subscriptionSealedAuth is the encrypted Authorization header of an HTTPS server (password.go). In the records
+	// subscriptionSealedAuth is the encrypted Authorization header of an HTTPS server (secrets.go). In the records
 	// of earlier releases, subscriptionBasicAuth has the user and the password instead.
 	subscriptionSealedAuth = "SealedLogin"
 	subscriptionBasicAuth  = "Login"
@@ -108,7 +108,7 @@ func (s *Service) subscribe(
 // must be equal.
 func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.SubscribeRequest) (protocol.Response, error) {
 	endpoint, login := withoutPassword(q.Endpoint.Value)
-	t, err := s.topicForEndpoint(ctx, c, endpoint)
+	t, storedEndpoint, err := s.topicForEndpoint(ctx, c, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,8 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		return &sns.SubscriptionResponse{SubscriptionArn: "dry run"}, nil
 	}
 	for _, known := range t.subscriptions {
-		isSame := subscriberKey(known.settings[subscriptionEndpoint]) == subscriberKey(endpoint)
+		knownEndpoint := known.settings[subscriptionEndpoint]
+		isSame := knownEndpoint == storedEndpoint || subscriberKey(knownEndpoint) == subscriberKey(endpoint)
 		if known.settings[subscriptionProtocol] != q.Protocol || !isSame {
 			continue
 		}
@@ -192,7 +193,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	set := maps.Clone(given)
 	maps.Copy(set, stored)
 	maps.Copy(set, settings{
-		subscriptionProtocol: q.Protocol, subscriptionEndpoint: endpoint,
+		subscriptionProtocol: q.Protocol, subscriptionEndpoint: storedEndpoint,
 		subscriptionOwner:     cmp.Or(c.Account, owner),
 		subscriptionPrincipal: cmp.Or(c.ARN, "arn:aws:iam::"+c.Account+":user/anonymous"),
 	})

@@ -268,15 +268,20 @@ func (s *Service) bareTopic(ctx context.Context, c *Caller) (*topic, error) {
 	return s.topicWith(record, nil)
 }
 
-// topicForEndpoint is presentTopic, but may leave out the subscriptions of other endpoints.
-func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint string) (*topic, error) {
+// topicForEndpoint is presentTopic, but may leave out the subscriptions of other endpoints. It also returns the form in
+// which a new subscription stores the endpoint.
+func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint string) (_ *topic, stored string, _ error) {
 	record, err := topicRecord(ctx, c)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	// A subscription from before level 13 is filed under the ARN that its request had. Usually that is this
-	// one, or the queue's own.
-	keys := []string{endpoint, subscriberKey(endpoint), inRegion(endpoint, s.ARN(record).Region)}
+	stored, err = s.storedEndpoint(ctx, s.ARN(record), endpoint)
+	if err != nil {
+		return nil, "", err
+	}
+	// A subscription from before level 13 is filed under the ARN that its request had. Usually that is this one, or the
+	// queue's own. The plain URL comes before the encrypted one, because the pusher may encrypt it in between.
+	keys := []string{endpoint, subscriberKey(endpoint), inRegion(endpoint, s.ARN(record).Region), stored}
 	var subscriptions []*catalog.Queue
 	for i, key := range keys {
 		if slices.Contains(keys[:i], key) {
@@ -284,11 +289,12 @@ func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint stri
 		}
 		found, err := s.subscriptions.SubscriptionsTo(ctx, c.Of.Account, c.Of.Topic, key)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
 		subscriptions = append(subscriptions, found...)
 	}
-	return s.topicWith(record, subscriptions)
+	t, err := s.topicWith(record, subscriptions)
+	return t, stored, err
 }
 
 // topicRecord returns the latest record of a request's topic.

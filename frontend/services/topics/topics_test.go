@@ -281,11 +281,11 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 			c.Topic("Publish", "TopicArn", topic, "Message", "m")
 			return last().UnsubscribeURL
 		}
-		for _, earlier := range []bool{false, true} {
-			c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprintf("http://shop/%t", earlier))
+		for port, earlier := range []bool{false, true} {
+			c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprint("http://shop:", 80+port))
 			require.Equal(t, http.StatusOK, click(last().SubscribeURL))
 			if earlier {
-				makeIDGuessable(t, w, "orders", "http://shop/true")
+				makeIDGuessable(t, w, "orders", "http://shop:81")
 			}
 			ends := link()
 			guess, _, guessable := strings.Cut(ends, "&Token=")
@@ -677,7 +677,7 @@ func TestAPasswordIsForTheServerOnly(t *testing.T) {
 
 		subscriptions, err := w.Subscriptions(t.Context(), testAccount, "orders")
 		require.NoError(t, err)
-		require.Equal(t, shown, subscriptions[0].Attributes.PushUrl)
+		require.Contains(t, subscriptions[0].Attributes.PushUrl, "https://shop/****#sealed:")
 		asked := protocol.ReceivedMessage{Body: []byte("m"), Attributes: []protocol.MessageAttribute{
 			{Name: "~Type", DataType: "String", Value: []byte("SubscriptionConfirmation")},
 		}}

@@ -49,12 +49,20 @@ func (s tracedTopics) Describe(ctx context.Context, record *catalog.Queue) (*msg
 		described.ViewArchived = (&subscription{record: record, settings: settings{subscriptionProtocol: protocolSQS}}).view
 	}
 	for _, sub := range t.subscriptions {
-		if !sub.isPending() {
-			described.Subscriptions = append(described.Subscriptions, msgtrace.Subscription{
-				Record: sub.record, Subscriber: sub.shortName(), Queue: sub.queue(), DeadLetter: DeadLetterQueue(sub.record),
-				ARN: sub.arn.String(), View: sub.view,
-			})
+		if sub.isPending() {
+			continue
 		}
+		traced := msgtrace.Subscription{
+			Record: sub.record, Subscriber: sub.shortName(), Queue: sub.queue(), DeadLetter: DeadLetterQueue(sub.record),
+			ARN: sub.arn.String(), View: sub.view,
+		}
+		if sub.settings[subscriptionProtocol] != protocolSQS {
+			traced.URL, err = s.plainEndpoint(ctx, sub)
+			if err != nil {
+				return nil, err
+			}
+		}
+		described.Subscriptions = append(described.Subscriptions, traced)
 	}
 	return described, nil
 }

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -106,7 +107,8 @@ func recordsWithSecrets(ctx context.Context, a *access.Admin) (found []*catalog.
 			}
 			for _, record := range records {
 				last = metadata.QueueKey{Account: record.Account, Name: record.Name}
-				if record.Attributes.Topic != "" || len(secretsOf(record)) > 0 {
+				hasURL := record.Attributes.PushUrl != "" || record.SuspendedURLs.PushUrl != ""
+				if record.Attributes.Topic != "" || hasURL || len(secretsOf(record)) > 0 {
 					found = append(found, record)
 				}
 			}
@@ -204,7 +206,8 @@ func listLostSecrets(ctx context.Context, a *access.Admin, keyring *encryption.K
 	keys := encryption.NewDataKeys(a.Host, a.Client, keyring, nil)
 	defer keys.Close()
 	for _, record := range records {
-		errs := []error{topics.CheckPassword(ctx, keys, record)}
+		_, urlErr := keys.DecryptURL(ctx, record, cmp.Or(record.Attributes.PushUrl, record.SuspendedURLs.PushUrl))
+		errs := []error{urlErr, topics.CheckPassword(ctx, keys, record)}
 		for _, name := range secretsOf(record) {
 			_, err := keys.DecryptSetting(ctx, record, name)
 			errs = append(errs, err)

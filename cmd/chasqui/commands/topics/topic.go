@@ -252,7 +252,8 @@ func (d *Description) explainPending(record *catalog.Queue, problem string) {
 		return
 	}
 	for i := range d.Subscriptions {
-		if one := &d.Subscriptions[i]; one.Pending && one.Subscriber == settings.Endpoint {
+		one := &d.Subscriptions[i]
+		if one.Pending && catalog.RedactURL(one.Subscriber) == catalog.RedactURL(settings.Endpoint) { // it is encrypted
 			one.Problem = problem
 		}
 	}
