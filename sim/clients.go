@@ -28,6 +28,7 @@ func (r *run) startClients(hosts []world.Native) error {
 		ClocksAgree: s.ClockBound() == 0,
 		Logs:        s.Offers().Logs,       // the cluster supports log queues
 		Splits:      s.Topology.Migrates(), // partitions may be split at any time
+		WithRelease: s.Versions != "" && s.Versions != scenario.VersionNext,
 		// Disturbed reports whether anything has failed between two given times.
 		Disturbed: c.Disturbed,
 		// Calm says that nothing has slowed down or disturbed the cluster so far: no fault, no injected delay in Raft's loops

@@ -63,7 +63,7 @@ func (e *episode) missingDead() {
 	for range 5 {
 		e.peer(source)
 	}
-	if gone && len(bodies) > 0 {
+	if gone && len(bodies) > 0 && !e.run.options.WithRelease {
 		e.until("a message whose dead-letter queue is missing", func() bool { return len(e.peer(source)) > 0 })
 	}
 	dead = e.make("next")

@@ -59,6 +59,8 @@ type Options struct {
 	ClocksAgree bool
 	// Logs says that the cluster can have logs and FIFO topics. Only episodes ask.
 	Logs bool
+	// WithRelease says that hosts may run an earlier release, which stops delivering without a dead-letter queue.
+	WithRelease bool
 	// Splits says that the service may split partitions at any time.
 	Splits bool
 	// Calm reports whether no fault has happened so far. If it is nil, episodes assume that one has.

@@ -177,9 +177,11 @@ func (w *Status) staleFinding(findings []cluster.Finding) string {
 		if f.Code == "kept-erased" && hadShortage {
 			continue // it reports a loss, and stays for an hour
 		}
-		isLasting := f.Code == "topic-kept" || f.Code == "dead-letter-queue-missing"
-		if isLasting && slices.Contains(w.Scenario.Features(), "episodes") {
-			continue // no client replays failed deliveries, and an episode may end before it has replaced a deleted queue
+		if f.Code == "topic-kept" {
+			continue // it stays until a replay, which no client requests
+		}
+		if f.Code == "dead-letter-queue-missing" && slices.Contains(w.Scenario.Features(), "episodes") {
+			continue // an episode may end before it has replaced the queue that it has deleted
 		}
 		ofAdminTask := strings.Contains(f.Subject, taskMark) || strings.Contains(f.Subject, taskAccount)
 		if felt && f.Subject != "move task" && !ofAdminTask && !w.provoked(f) && (w.Key == nil || !w.isOfDisabledKey(f)) {
