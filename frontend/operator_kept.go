@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/metadata"
@@ -37,11 +38,27 @@ func (t *taker) checkKept() error {
 		return peek.Refusal("a deleted message cannot be moved to the dead-letter queue")
 	case request.Change != fields.Change{}:
 		return peek.Refusal("a deleted message cannot be changed")
-	case request.Action == peek.Move || t.caller == nil || !t.caller.needsAuthorization():
+	}
+	const toOtherQueue = false // prepareReplay knows the destination
+	return t.checkErasure(toOtherQueue)
+}
+
+// checkErasure returns an error if the take erases kept messages, and may not do so.
+func (t *taker) checkErasure(toOtherQueue bool) error {
+	if !consequence.ErasesKept(t.request, toOtherQueue) {
 		return nil
 	}
 	// A consumer may delete messages, but must not erase what it has deleted. This permission could turn keeping off.
-	return t.server.authorize(t.caller, "SetQueueAttributes", t.record)
+	if t.caller != nil && t.caller.needsAuthorization() {
+		if err := t.server.authorize(t.caller, "SetQueueAttributes", t.record); err != nil {
+			return err
+		}
+	}
+	if t.record.Attributes.DeletionProtection {
+		return peek.Refusal("the queue is protected against deletion, so its deleted messages can only be replayed to " +
+			"the queue itself: set its ChasquiDeletionProtection to false first")
+	}
+	return nil
 }
 
 func errKeepsNothing(record *catalog.Queue) error {
@@ -55,9 +72,6 @@ func (t *taker) eraseAll(ctx context.Context) (*peek.Taken, error) {
 	}
 	if err := t.checkKept(); err != nil {
 		return nil, err
-	}
-	if t.record.Attributes.DeletionProtection {
-		return nil, peek.Refusal("the queue is protected against deletion: set its ChasquiDeletionProtection to false first")
 	}
 	event := t.server.eventOfRemoval(t.actor, t.record, catalog.Removal{})
 	event.Name = "EraseDeletedMessages"
@@ -99,7 +113,7 @@ func (t *taker) prepareReplay(ctx context.Context, item *takeItem) (err error) {
 		return peek.Refusal("the message has no message group, which FIFO queue " + d.record.Name + " requires")
 	}
 	item.destination = d
-	return nil
+	return t.checkErasure(d.record.ID != t.record.ID)
 }
 
 // takeKept takes kept messages in the order of the request, as far as they belong to the same message group.

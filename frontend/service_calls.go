@@ -6,6 +6,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -27,6 +28,9 @@ func (s *Server) describeCaller(c *caller) *extension.Caller {
 		TLS: connectionOf(c.httpRequest).clientOrigin().TLS, Base: c.baseURL,
 		RequestID: c.requestID, Trace: c.traceContext, Invocation: c.invocationID, Precondition: c.precondition(),
 		SingleAccount: c.singleAccount,
+	}
+	if c.httpRequest != nil {
+		call.described.Include = c.httpRequest.Header.Get(consequence.IncludeHeader)
 	}
 	return &call.described
 }

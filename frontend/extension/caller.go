@@ -38,6 +38,8 @@ type Caller struct {
 	Invocation string
 	// Precondition is the header of a conditional change (package precondition), or "".
 	Precondition string
+	// Include is the header that asks for further attributes (consequence.IncludeHeader), or "".
+	Include string
 }
 
 // Call is what a service can do for one request. Only one goroutine may use it at a time.

@@ -35,6 +35,8 @@ type Config struct {
 	Push bool
 	// TopicSignatures says how SNS messages are signed (topics.Config.Signatures).
 	TopicSignatures string
+	// NoDeleteTopic says that only operators can delete a topic that has subscriptions.
+	NoDeleteTopic bool
 	// STS says who gets sessions of roles.
 	STS sts.Config
 	// Exam is nil except under "chasqui exam".
@@ -53,8 +55,9 @@ type Set struct {
 
 // Install adds all services to a frontend that has not had a request yet.
 func Install(f *extension.Frontend, config Config, subscriptions topics.Subscriptions) *Set {
+	ofTopics := topics.Config{Push: config.Push, Signatures: config.TopicSignatures, NoDelete: config.NoDeleteTopic}
 	s := &Set{
-		Topics:   topics.New(f, topics.Config{Push: config.Push, Signatures: config.TopicSignatures}, subscriptions),
+		Topics:   topics.New(f, ofTopics, subscriptions),
 		sources:  source.New(f, config.Push),
 		frontend: f,
 	}

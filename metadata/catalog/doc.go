@@ -33,7 +33,7 @@
 //
 // The feature level ([Catalog.Level]) is the protocol version on which all hosts have agreed. During a rolling upgrade,
 // old and new binaries apply the same log, and must get the same results. So each change of behaviour depends on a
-// check such as c.level >= feature.ProtectedMessages. The rules of earlier releases are in replay.go.
+// check such as c.level >= feature.ScopeChanges. The rules of earlier releases are in replay.go.
 //
 // A Fields method both encodes and decodes a record (package node/msgpack). Its call of Begin takes the number of fixed
 // fields, and one boolean for each optional field, which says whether to write that field. The optional fields before a

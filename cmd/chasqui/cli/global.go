@@ -86,12 +86,21 @@ func (g *Global) Ask(question string) (yes bool, err error) {
 // ConfirmDeletion asks a person whether a command may delete messages. A script gets an error. output is the command's
 // format of output.
 func (g *Global) ConfirmDeletion(output, effect string) error {
+	return g.confirm(output, effect, "Delete them?", "nothing was deleted")
+}
+
+// ConfirmChange is ConfirmDeletion for a change that may lose later messages.
+func (g *Global) ConfirmChange(output, effect string) error {
+	return g.confirm(output, effect, "Continue?", "nothing was changed")
+}
+
+func (g *Global) confirm(output, effect, question, declined string) error {
 	if !g.CanAsk() || output == "json" { // a script may have a terminal too
 		return Misused("%s; add --yes to confirm", effect)
 	}
-	yes, err := g.Ask(effect + ". Delete them? [y/N] ")
+	yes, err := g.Ask(effect + ". " + question + " [y/N] ")
 	if err == nil && !yes {
-		err = errors.New("nothing was deleted")
+		err = errors.New(declined)
 	}
 	return err
 }

@@ -117,7 +117,7 @@ func TestTailShowsEachNewMessageOnce(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			time.Sleep(drill.Step)
-			d.Run("queue delete " + mode + " --admin --final")
+			d.Run("queue delete " + mode + " --admin --final --yes")
 			d.Stop("tail")
 			require.ElementsMatch(d, strings.Fields(orders(60, 62)), regexp.MustCompile(`{.*}`).FindAllString(out.String(), -1))
 		}
@@ -186,7 +186,7 @@ func TestChangedDeadLettersReturnToTheirSubscription(t *testing.T) {
 		d.Run("topic subscribe news other")
 		d.Run("queue create q")
 		d.Run("topic subscribe news q --dead-letter dead")
-		d.Run("queue delete q --admin --final")
+		d.Run("queue delete q --admin --final --yes")
 		for body := range strings.FieldsSeq(orders(0, 60)) {
 			d.Run("topic publish news " + body)
 		}
@@ -266,7 +266,7 @@ func TestALongDelayCanBeCancelledAndIsTailedWhenDue(t *testing.T) {
 		time.Sleep(time.Minute)
 		d.Run("msg receive q")
 		time.Sleep(drill.Step)
-		d.Run("queue delete q --admin --final")
+		d.Run("queue delete q --admin --final --yes")
 		d.Stop("tail")
 		require.Regexp(d, `^.* now\n.* soon\n$`, out.String())
 	})

@@ -147,6 +147,7 @@ func TestAPreconditionNamesValuesAsTheyWereRead(t *testing.T) {
 					AttributeValue: aws.String(`{"b":[` + value + `]}`)}, u.InSNS)
 				return err
 			})
+		c.SkipReview()
 		_, err = c.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: &queue}, access.Unchanged{"Policy": ""}.InSQS)
 		require.ErrorContains(d, err, "Invalid header")
 	})

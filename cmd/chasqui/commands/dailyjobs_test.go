@@ -116,7 +116,7 @@ func TestTopicShowDoesNotBlameAPolicyThatAllowsByATag(t *testing.T) {
 		d.Run("topic subscribe news q")
 		allowIf := func(key string) string {
 			d.Run(`queue set q 'Policy={"Statement":{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},` +
-				`"Action":"sqs:SendMessage","Resource":"*","Condition":{"StringEquals":{"` + key + `":"shop"}}}}'`)
+				`"Action":"sqs:SendMessage","Resource":"*","Condition":{"StringEquals":{"` + key + `":"shop"}}}}' --yes`)
 			time.Sleep(drill.Step)
 			return d.Run("topic show news")
 		}

@@ -52,7 +52,7 @@ func TestAProtectedQueueKeepsItsRetention(t *testing.T) {
 		d.Restart("dev", "--queues short.yaml")
 		time.Sleep(2 * time.Minute)
 		require.Regexp(d, `VisibilityTimeout +7\n`, d.Run("queue show orders"))
-		require.Contains(d, d.Logs.String(), "the declared retention of orders was not applied")
+		require.Contains(d, d.Logs.String(), "queue orders: MessageRetentionPeriod was not applied")
 		require.Contains(d, d.Run("msg receive orders"), "one")
 	})
 }
@@ -187,6 +187,7 @@ func TestCommandsAskBeforeTheyDeleteUndeliveredMessages(t *testing.T) {
 		for _, command := range []string{
 			"topic delete news", "topic unsubscribe news " + failing, "queue apply prune.yaml --prune",
 		} {
+			asks(d, command+elsewhere, "about 1 undelivered message")
 			require.Equal(d, "this would permanently delete about 1 undelivered message of topic news; add --yes to confirm",
 				d.Rejects(cli.ExitMisused, command))
 		}

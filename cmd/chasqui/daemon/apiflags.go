@@ -35,7 +35,7 @@ type apiFlags struct {
 	PublicURL     string   `help:"Base of queue URLs, such as https://sqs.example.org. Default: the address that a request was sent to." placeholder:"URL"`
 	AllowOrigin   []string `help:"Origins of web pages that may call the API. Other origins are rejected." placeholder:"URL"`
 	AllowHost     []string `help:"Host names to accept in requests, besides IP addresses, localhost and the host of --public-url; * accepts any. Default: none for dev and up on a loopback address; otherwise any, except in requests from browsers without a login or signature." placeholder:"NAME"`
-	NoDeleteQueue bool     `help:"Reject DeleteQueue, so that only operators can delete queues (chasqui queue delete --admin)."`
+	NoDeleteQueue bool     `help:"Reject DeleteQueue, so that only operators can delete queues (chasqui queue delete --admin). Also reject DeleteTopic while the topic has subscriptions."`
 	FifoQuota     bool     `help:"Throttle each FIFO queue to 300 sends and 300 receives per second, as SQS does."`
 	CreateQueues  bool     `help:"Create a missing queue, with default settings, when a message is sent to it."`
 
@@ -65,7 +65,7 @@ func (f *apiFlags) configure(cfg *frontend.Config) {
 // servicesConfig returns what the flags say about the services of a frontend.
 func (f *apiFlags) servicesConfig() services.Config {
 	return services.Config{
-		Push: len(f.PushAllow) > 0, TopicSignatures: f.TopicSignatures,
+		Push: len(f.PushAllow) > 0, TopicSignatures: f.TopicSignatures, NoDeleteTopic: f.NoDeleteQueue,
 		STS: sts.Config{PlainSessions: f.PlainSessions || f.BehindHTTPProxy},
 	}
 }

@@ -41,7 +41,7 @@ func TestTheConsoleReplaysDeletedMessages(t *testing.T) {
 	v.shows("queue show orders", `ApproximateNumberOfMessages +2499\n`)
 
 	v.do("openDialog(%q, 'Change Settings')", page)
-	require.Regexp(t, "^Not saved yet: this permanently erases", v.do("submit({keep: '0'}, true)"))
+	require.Regexp(t, "^Not done yet: this would permanently erase", v.do("submit({keep: '0'}, true)"))
 	require.Regexp(t, "^Saved", v.do("submit({confirm: 'orders'})"))
 
 	drill.MustRun(t, "msg send payments.fifo --group a first second third")

@@ -86,7 +86,14 @@ func (d *devSystem) Prepare(ctx context.Context, host node.Host) bool {
 		return false
 	}
 	c.provideKey(ctx, host, d.global, c.Data)
-	c.applyQueues(ctx, host, d.global, d.clientsAt, encrypted, d.trusted, *d.local, c.permissionGuard())
+	start := c.newStart(d.catalog)
+	c.applyQueues(ctx, host, d.global, d.clientsAt, encrypted, d.trusted, *d.local, start)
+	if at := slices.IndexFunc(d.roles, func(r *role) bool { return r.role == localcluster.Frontend }); at >= 0 {
+		frontend, attempt := d.roles[at].host, applyAt(host, d.clientsAt, encrypted, d.trusted, *d.local, start)
+		frontend.Tasks.Go("report skipped declarations", func(ctx context.Context) {
+			reportSkipped(ctx, frontend, d.global, start, attempt)
+		})
+	}
 	d.awaitReported(ctx, host)
 	d.complete.Store(true)
 	return ctx.Err() == nil

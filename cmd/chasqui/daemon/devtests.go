@@ -112,7 +112,8 @@ func (d *devSystem) installControl(server *frontend.Server, client *metadata.Cli
 		Declare: func(ctx context.Context) error {
 			quiet := *d.global
 			quiet.Stdout, quiet.Stderr = io.Discard, io.Discard // the start has shown the same lines
-			return c.tryApplyQueues(ctx, host, &quiet, d.clientsAt, c.Certificate != "", d.trusted, *d.local, nil)
+			encrypted := c.Certificate != ""
+			return c.tryApplyQueues(ctx, host, &quiet, d.clientsAt, encrypted, d.trusted, *d.local, c.newStart(client))
 		},
 	}
 	if !c.hasTemporaryData {

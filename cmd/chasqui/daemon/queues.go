@@ -116,14 +116,6 @@ func CheckQueueFiles(g *cli.Global, flag *kong.Flag) error {
 	return err
 }
 
-// permissionGuard returns the guard for one start. Without authentication, there is no access that could be revoked.
-func (f *apiFlags) permissionGuard() *queues.PermissionGuard {
-	if f.Auth == "off" {
-		return nil
-	}
-	return queues.NewPermissionGuard()
-}
-
 // applyMax bounds how long a system tries to have its declared queues before it is announced without them.
 const applyMax = 30 * time.Second
 
@@ -134,8 +126,8 @@ const applyPause = applyMax / 10
 // reach it. If the service is not available, it tries again until applyMax. If not everything can be done, the system
 // goes on: what it stores must stay within reach.
 func (f *queueFlags) applyQueues(ctx context.Context, host node.Host, g *cli.Global, address string, encrypted bool,
-	trusted proxyheader.Trusted, local cli.Context, guard *queues.PermissionGuard) {
-	err := f.tryApplyQueues(ctx, host, g, address, encrypted, trusted, local, guard)
+	trusted proxyheader.Trusted, local cli.Context, start *queues.Start) {
+	err := f.tryApplyQueues(ctx, host, g, address, encrypted, trusted, local, start)
 	if err != nil && ctx.Err() == nil {
 		host.Log.Error("some queues differ from their declaration; run chasqui queue apply to finish", "error", err)
 	}
@@ -143,10 +135,26 @@ func (f *queueFlags) applyQueues(ctx context.Context, host node.Host, g *cli.Glo
 
 // tryApplyQueues is applyQueues for a caller that handles the error.
 func (f *queueFlags) tryApplyQueues(ctx context.Context, host node.Host, g *cli.Global, address string, encrypted bool,
-	trusted proxyheader.Trusted, local cli.Context, guard *queues.PermissionGuard) error {
+	trusted proxyheader.Trusted, local cli.Context, start *queues.Start) error {
 	if f.Queues.file == nil {
 		return nil
 	}
+	attempt := applyAt(host, address, encrypted, trusted, local, start)
+	bounded, cancel := context.WithTimeout(ctx, applyMax)
+	defer cancel()
+	err := attempt(bounded, g, f.Queues.file)
+	for cli.ExitCode(err, 0) == cli.ExitUnavailable && node.Wait(bounded, host.Clock, applyPause) == nil {
+		err = attempt(bounded, g, f.Queues.file)
+	}
+	return err
+}
+
+// applyFunc makes one attempt to apply a file.
+type applyFunc func(context.Context, *cli.Global, *queuefile.File) error
+
+// applyAt returns the applyFunc for a system that answers at an address.
+func applyAt(host node.Host, address string, encrypted bool, trusted proxyheader.Trusted, local cli.Context,
+	start *queues.Start) applyFunc {
 	if !encrypted {
 		local.Endpoint = "http://localhost" // --public-url may be the address of a proxy that encrypts
 	}
@@ -167,11 +175,7 @@ func (f *queueFlags) tryApplyQueues(ctx context.Context, host node.Host, g *cli.
 		return conn, nil
 	}
 	connect := func(t *http.Transport) { t.DialContext = dial }
-	bounded, cancel := context.WithTimeout(ctx, applyMax)
-	defer cancel()
-	err := queues.Apply(bounded, g, &local, connect, f.Queues.file, guard)
-	for cli.ExitCode(err, 0) == cli.ExitUnavailable && node.Wait(bounded, host.Clock, applyPause) == nil {
-		err = queues.Apply(bounded, g, &local, connect, f.Queues.file, guard)
+	return func(ctx context.Context, g *cli.Global, file *queuefile.File) error {
+		return queues.Apply(ctx, g, &local, connect, file, start)
 	}
-	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/queues"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/node/nodetest"
 )
@@ -38,7 +39,7 @@ func TestApplyingWaitsForTheService(t *testing.T) {
 	apply := func(ctx context.Context, keyFile string) {
 		flags := queueFlags{Queues: declaredQueues{file: &queuefile.File{Queues: []queuefile.Queue{{Name: "a"}}}}}
 		flags.applyQueues(ctx, host, &cli.Global{Stdout: &stdout}, server.Listener.Addr().String(), false, nil,
-			cli.Context{KeyFile: keyFile}, nil)
+			cli.Context{KeyFile: keyFile}, new(queues.Start))
 	}
 	apply(t.Context(), "")
 	require.Equal(t, "queues: nothing to change, 1 as declared\n", stdout.String())

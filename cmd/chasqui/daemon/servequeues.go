@@ -12,6 +12,8 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/queues"
+	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/metadata"
 	"chasqui/node"
 )
 
@@ -79,10 +81,25 @@ func (m *allRoles) declareQueues(ctx context.Context) {
 	if m.emulation != nil {
 		record = readDeclarationRecord(host, m.Queues.file)
 	}
-	guard := m.permissionGuard()
+	p := m.process
+	start := m.newStart(metadata.NewClient(host, p.client, p.metadataHosts(m.metadataHosts())))
+	// It acts as an operator, because a machine has no access key.
+	attempt := func(ctx context.Context, g *cli.Global, file *queuefile.File) error {
+		connect := func(t *http.Transport) { t.RegisterProtocol("http", m.api.OperatorTransport(declarer)) }
+		return queues.Apply(ctx, g, &cli.Context{Endpoint: "http://localhost", Region: m.Region}, connect, file, start)
+	}
+	m.applyUntilDone(ctx, attempt, record)
+	d.end()
+	reportSkipped(ctx, host, m.global, start, attempt)
+}
+
+// applyUntilDone repeats an attempt until it succeeds, or until the service has rejected it too often. record is nil
+// without --compat.
+func (m *allRoles) applyUntilDone(ctx context.Context, attempt applyFunc, record *declarationRecord) {
+	host, d := m.process.host, m.declaration
 	deadline := host.Clock.Now().Add(readyDelayMax)
 	for rejections, shown := 0, ""; ; {
-		output, err := m.applyDeclaration(ctx, guard)
+		output, err := m.applyDeclaration(ctx, attempt)
 		d.endFirstAttempt()
 		if ctx.Err() != nil {
 			return
@@ -137,17 +154,14 @@ func (m *allRoles) rolesAreReady(ctx context.Context) bool {
 	return ready
 }
 
-// applyDeclaration makes one attempt, and returns its report. It acts as an operator, because a machine has no access
-// key.
-func (m *allRoles) applyDeclaration(ctx context.Context, guard *queues.PermissionGuard) (output string, err error) {
+// applyDeclaration makes one attempt, and returns its report.
+func (m *allRoles) applyDeclaration(ctx context.Context, attempt applyFunc) (output string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, applyMax)
 	defer cancel()
 	var report bytes.Buffer
 	g := *m.global
 	g.Stdout, g.Stderr = &report, &report
-	connect := func(t *http.Transport) { t.RegisterProtocol("http", m.api.OperatorTransport(declarer)) }
-	local := &cli.Context{Endpoint: "http://localhost", Region: m.Region}
-	err = queues.Apply(ctx, &g, local, connect, m.Queues.file, guard)
+	err = attempt(ctx, &g, m.Queues.file)
 	if err != nil && ctx.Err() != nil {
 		err = cli.Unavailable("%w", err) // the next attempt continues where this one has stopped
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/launcher"
 	"chasqui/frontend/encryption"
 	"chasqui/node"
@@ -96,7 +97,12 @@ func (c *UpCommand) RunUntil(ctx context.Context, g *cli.Global) error {
 		}
 		admin := file.Of(localcluster.Frontend)[0].Admin
 		local := c.localContext(endpoint, authority, admin, c.Data)
-		c.applyQueues(ctx, host, g, c.Listen, encrypted, trusted, *local, c.permissionGuard())
+		operator, err := access.Open(g, &cli.ClusterFlags{Data: c.Data})
+		if err != nil {
+			return err
+		}
+		defer operator.Close()
+		c.applyQueues(ctx, host, g, c.Listen, encrypted, trusted, *local, c.newStart(operator.Client))
 		if ctx.Err() != nil {
 			return nil
 		}

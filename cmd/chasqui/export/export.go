@@ -22,6 +22,7 @@ import (
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
@@ -163,6 +164,7 @@ func (e *exporter) declare(ctx context.Context) error {
 		switch {
 		case subscription == "":
 			declared := queuefile.Topic{Name: topic, Attributes: map[string]string{}, Tags: q.Tags}
+			delete(set, consequence.RemovedAttribute) // which no client can set
 			for name, value := range set {
 				declared.Describe(name, value, q.Account)
 			}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/frontend/policy"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 )
@@ -87,31 +88,6 @@ func SameAttribute(name, shown, declared string) bool {
 	return same(shown, declared) || same(normalized(name, shown), normalized(name, declared))
 }
 
-// MayGrant reports whether a declared Policy or RedriveAllowPolicy may allow something that the shown one does not. It
-// compares whole statements, so an edited statement counts as a new one.
-func MayGrant(name, shown, declared string) bool {
-	if name == "RedriveAllowPolicy" {
-		allowsAll := shown == "" || strings.HasPrefix(normalized(name, shown), "allowAll ")
-		return !allowsAll && !strings.HasPrefix(normalized(name, declared), "denyAll ")
-	}
-	addsAllow := hasOwnStatement(declared, shown, "Allow")
-	removesDeny := hasOwnStatement(shown, declared, "Deny")
-	return addsAllow || removesDeny
-}
-
-// hasOwnStatement reports whether a policy has a statement with an effect that another policy lacks.
-func hasOwnStatement(policy, other, effect string) bool {
-	others := strings.Split(normalizedPolicy(other), "\n")
-	for part := range strings.SplitSeq(normalizedPolicy(policy), "\n") {
-		var statement struct{ Effect string }
-		isStatement := json.Unmarshal([]byte(part), &statement) == nil
-		if isStatement && strings.EqualFold(statement.Effect, effect) && !slices.Contains(others, part) {
-			return true
-		}
-	}
-	return false
-}
-
 // normalized returns a text that is equal for values of an attribute with the same meaning.
 func normalized(name, value string) string {
 	switch name {
@@ -125,6 +101,10 @@ func normalized(name, value string) string {
 		if json.Unmarshal([]byte(value), &policy) == nil {
 			return policy.RedrivePermission + " " + strings.Join(policy.SourceQueueArns, " ")
 		}
+	case "ArchivePolicy":
+		if retention, err := sns.ParseArchivePolicy(value); err == nil {
+			return retention.String()
+		}
 	case "DeliveryPolicy":
 		return sns.WholePolicy(value)
 	case "FifoTopic", "ContentBasedDeduplication":
@@ -137,36 +117,13 @@ func normalized(name, value string) string {
 	return value
 }
 
-var (
-	// awsPrincipals finds principals in compact JSON, and rootARN those that the number of an account names too.
-	awsPrincipals = regexp.MustCompile(`"AWS":(\[[^\]]*\]|"[^"]*")`)
-	rootARN       = regexp.MustCompile(`arn:aws:iam::(\d{12}):root`)
-)
-
 // normalizedPolicy returns the parts of a policy in a fixed order, and "" for the policy of a new topic.
 func normalizedPolicy(text string) string {
-	var document map[string]any
-	if json.Unmarshal([]byte(text), &document) != nil {
-		return text
-	}
 	arn, err := sns.ParseTopicARN("Resource", topicARN.FindString(text))
 	if err == nil && same(text, sns.DefaultPolicy(arn)) {
 		return ""
 	}
-	statements, several := document["Statement"].([]any)
-	if !several {
-		statements = []any{document["Statement"]}
-	}
-	delete(document, "Statement")
-	var parts []string
-	for _, part := range append(statements, document) {
-		encoded, _ := json.Marshal(part) // it was JSON
-		parts = append(parts, awsPrincipals.ReplaceAllStringFunc(string(encoded), func(principals string) string {
-			return rootARN.ReplaceAllString(principals, "$1")
-		}))
-	}
-	slices.Sort(parts)
-	return strings.Join(parts, "\n")
+	return strings.Join(policy.NormalizedParts(text), "\n")
 }
 
 var topicARN = regexp.MustCompile(`arn:aws:sns:[^"]+`)

@@ -4,9 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
-
-	"chasqui/metadata/catalog"
 )
 
 // ElasticMQ creates its queues anew at each start, so a setting ends when it leaves the file. chasqui's queues last,
@@ -38,15 +35,9 @@ func (q *Queue) ResetRemoved(attributes, tags map[string]string) (removedTags []
 	for _, key := range slices.Sorted(maps.Keys(q.Previous.Tags)) {
 		present, isTagged := tags[key]
 		_, isDeclared := q.Tags[key]
-		// The removal of a tag such as chasqui:RetentionPeriod would reset that setting, and could delete messages.
-		if isTagged && !isDeclared && present == q.Previous.Tags[key] && !setsRetention(key) {
+		if isTagged && !isDeclared && present == q.Previous.Tags[key] {
 			removedTags = append(removedTags, key)
 		}
 	}
 	return removedTags
-}
-
-func setsRetention(tag string) bool {
-	setting := catalog.TaggedSetting(tag)
-	return setting != nil && strings.Contains(setting.Name, "Retention")
 }

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"chasqui/frontend/consequence"
 )
 
 // TopicSection is the name below which a file declares its topics.
@@ -187,14 +189,11 @@ func DescribeSubscription(attributes map[string]string, account string) Subscrip
 	return one
 }
 
-// password finds that of an HTTP server. It may contain an @.
-var password = regexp.MustCompile(`^((?i)https?://[^/?#:]*:)[^/?#]*@`)
-
 // HasPassword reports whether the subscriber is a URL with a password. An exported URL has asterisks instead.
 func (s *Subscription) HasPassword() bool { return WithoutPassword(s.Subscriber) != s.Subscriber }
 
 // WithoutPassword returns a URL with asterisks in place of its password, as SNS shows it.
-func WithoutPassword(url string) string { return password.ReplaceAllString(url, "$1****@") }
+func WithoutPassword(url string) string { return consequence.WithoutPassword(url) }
 
 // Shown returns the declaration as DescribeSubscription gives it back for a topic of an account.
 func (s Subscription) Shown(account string) Subscription {

@@ -89,6 +89,7 @@ var drills = map[string]func(*drill.Drill){
 	"vip-unheld":            vipInWrongZone,
 	"founding":              founderMissing,
 	"alone-outdated":        aloneOutdated,
+	"declaration-skipped":   declarationSkipped,
 	"host-revoked":          hostRevoked,
 	"key-refused":           keyUnknown,
 	"cell-incomplete":       cellIncomplete,

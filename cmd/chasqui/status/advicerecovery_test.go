@@ -26,6 +26,17 @@ func aloneOutdated(d *drill.Drill) {
 	d.Ends()
 }
 
+func declarationSkipped(d *drill.Drill) {
+	d.Alone(drill.MachineA)
+	d.Run("queue create jobs ChasquiDeletionProtection=true")
+	d.Write("queues.yaml", "queues: {jobs: {deletionProtection: false}}")
+	d.Restart(drill.MachineA, "--queues queues.yaml")
+	d.Appears()
+	d.Says("ChasquiDeletionProtection was not applied")
+	d.Follow("queue apply", "queues.yaml")
+	d.Ends()
+}
+
 func oldSnapshotStarts(d *drill.Drill) {
 	const flags = "--backup-to backups --backup-every 20s --backup-keep 2"
 	d.AloneWithBackups("data", flags)

@@ -323,6 +323,10 @@ func (c *Console) serveAction(w http.ResponseWriter, r *http.Request) {
 		c.refuse(w, &refusal{http.StatusBadRequest, "NotConfirmed", "The name that you typed does not match."})
 	default:
 		visitor := c.visitor(s, r.URL.Query().Get("account"))
+		if asked := c.questionAbout(r, visitor, name, body); asked != nil {
+			c.answer(w, asked.Status, asked)
+			return
+		}
 		status, answer := c.API.Visit(r, visitor, name, body)
 		c.looks.forget()
 		c.labels.forget()

@@ -8,9 +8,10 @@
 // The console has no privileged way to make changes. It executes actions of the SQS API on the same path as any client
 // (frontend.Server.Visit), with the same permissions, limits and audit trail.
 //
-// Reading order: console.go (requests), login.go and link.go (authentication), users.go and permissions.go (what a
-// user may see and do), live.go (resources), then a file for each page: overview.go with tally.go, queues.go,
-// messages.go with search.go and life.go, trace.go, deadletters.go with causes.go, installation.go, activity.go with
-// attempts.go. findings.go, flow.go, queueflow.go and settings.go add to the pages of queues and topics. series.go
-// stores the time series for graphs. Package page has the assets that the simulator's report shares with these pages.
+// Reading order: console.go (requests), login.go and link.go (authentication), users.go and permissions.go (what a user
+// may see and do), confirmation.go (what a user must confirm), live.go (resources), then a file for each page:
+// overview.go with tally.go, queues.go, messages.go with search.go and life.go, trace.go, deadletters.go with
+// causes.go, installation.go, activity.go with attempts.go. findings.go, flow.go, queueflow.go and settings.go add to
+// the pages of queues and topics. series.go stores the time series for graphs. Package page has the assets that the
+// simulator's report shares with these pages.
 package console

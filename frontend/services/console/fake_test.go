@@ -20,6 +20,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -540,7 +541,7 @@ func (f *fake) Events(_ context.Context, _ string, after metadata.EventCursor) (
 }
 
 // Visit implements API, with as much of SQS as the pages use.
-func (f *fake) Visit(_ *http.Request, v *frontend.Visitor, name string, body []byte) (status int, answer []byte) {
+func (f *fake) Visit(r *http.Request, v *frontend.Visitor, name string, body []byte) (status int, answer []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ask(name)
@@ -551,7 +552,7 @@ func (f *fake) Visit(_ *http.Request, v *frontend.Visitor, name string, body []b
 		return f.trace(body)
 	}
 	if _, ok := protocol.ActionNamed(name); !ok {
-		return f.visitTopic(name, body)
+		return f.visitTopic(name, r.Header.Get(consequence.IncludeHeader), body)
 	}
 	var request struct {
 		QueueName, QueueUrl, MessageBody, SourceArn, ReceiptHandle string //nolint:revive // names of SQS

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
@@ -40,10 +41,13 @@ func (f *fake) addTopicRecord(name string, settings map[string]string) *fakeQueu
 }
 
 // visitTopic does as much of SNS as the pages use. f.mu is held.
-func (f *fake) visitTopic(action string, body []byte) (status int, answer []byte) {
+func (f *fake) visitTopic(action, include string, body []byte) (status int, answer []byte) {
 	form, err := url.ParseQuery(string(body))
 	if err != nil {
 		return http.StatusBadRequest, []byte(`{"message":"no form"}`)
+	}
+	if action == "ListSubscriptions" {
+		return http.StatusOK, []byte("{}")
 	}
 	arn := strings.Split(form.Get("TopicArn")+form.Get("SubscriptionArn"), ":")
 	topic := catalog.TopicRecord(arn[min(5, len(arn)-1)])
@@ -52,6 +56,20 @@ func (f *fake) visitTopic(action string, body []byte) (status int, answer []byte
 			[]byte(`{"__type":"com.amazonaws.sqs#NotFoundException","message":"Topic does not exist"}`)
 	}
 	if strings.Contains(string(body), "ChasquiDryRun") {
+		return http.StatusOK, []byte("{}")
+	}
+	if include != "" {
+		waiting := 0
+		for name, q := range f.queues {
+			if strings.HasPrefix(name, catalog.SubscriptionRecord(arn[5], strings.Join(arn[6:], ""))) {
+				waiting += len(q.messages)
+			}
+		}
+		counts := sns.Attributes{{Name: consequence.WaitingAttribute, Value: fmt.Sprint(waiting)}}
+		answer, _ = json.Marshal(sns.AttributesResponse{Attributes: counts}) // texts
+		return http.StatusOK, answer
+	}
+	if action == "GetSubscriptionAttributes" {
 		return http.StatusOK, []byte("{}")
 	}
 	if action != "GetTopicAttributes" {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
@@ -138,6 +139,12 @@ func wholeNumber(text string) int {
 	return n
 }
 
+var errNoDelete = &sns.Error{
+	Code: sns.AuthorizationError,
+	Message: "This server does not delete a topic that has subscriptions (--no-delete-queue). Unsubscribe them first, " +
+		"or ask an operator to delete the topic in the web console.",
+}
+
 // deleteTopic answers DeleteTopic. The subscriptions go first, so an attempt that fails can be repeated.
 func (s *Service) deleteTopic(ctx context.Context, c *Caller, q *sns.TopicRequest) (protocol.Response, error) {
 	switch t, err := s.bareTopic(ctx, c); {
@@ -151,6 +158,9 @@ func (s *Service) deleteTopic(ctx context.Context, c *Caller, q *sns.TopicReques
 		subscriptions, err := s.subscriptions.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
 		if err != nil {
 			return nil, err
+		}
+		if s.config.NoDelete && c.Operator == "" && len(subscriptions) > 0 {
+			return nil, errNoDelete
 		}
 		for _, record := range subscriptions {
 			if err := s.deleteRecord(ctx, record.Account, record.Name); err != nil {
@@ -193,6 +203,12 @@ func (s *Service) getTopicAttributes(ctx context.Context, c *Caller, q *sns.Topi
 		}
 	}
 	shown := maps.Clone(t.settings)
+	if c.Include != consequence.IncludeRemoved {
+		delete(shown, consequence.RemovedAttribute)
+	}
+	if err := s.includeCounts(ctx, c, shown, t.subscriptions); err != nil {
+		return nil, err
+	}
 	if t.record.FIFO {
 		shown[topicFIFO], shown[topicDeduplicates] = isTrue, cmp.Or(shown[topicDeduplicates], "false")
 	}

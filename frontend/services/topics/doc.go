@@ -7,6 +7,7 @@
 //	api.go                registers the API, and says who may execute its actions
 //	actions.go            creates, shows and changes topics
 //	subscriptions.go      creates and deletes subscriptions
+//	removal.go            counts what the removal of a subscription would delete, and remembers that it was removed
 //	confirmation.go       asks endpoints whether they want to subscribe
 //	secrets.go            encrypts the passwords and tokens in the URLs of subscribers
 //	subscriptionlists.go  shows and changes subscriptions

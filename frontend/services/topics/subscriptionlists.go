@@ -95,6 +95,9 @@ func (s *Service) getSubscriptionAttributes(
 		shown[name] = cmp.Or(shown[name], "false")
 	}
 	shown["SubscriptionArn"], shown["TopicArn"] = one.arn.String(), one.arn.OfTopic().String()
+	if err := s.includeCounts(ctx, c, shown, []*subscription{one}); err != nil {
+		return nil, err
+	}
 	if one.settings[subscriptionReplay] != "" {
 		shown[subscriptionReplayStatus], err = s.replayStatus(ctx, one)
 		if err != nil {

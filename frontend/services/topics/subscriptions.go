@@ -450,7 +450,11 @@ func (s *Service) unsubscribe(ctx context.Context, c *Caller, q *sns.Unsubscribe
 		return nil, sns.Invalid("Token")
 	case !c.Known && !q.Token.Set && one.secret() != "" && c.DoubtsLinks:
 		return protocol.Empty{}, s.sendLink(ctx, c, one)
-	case c.Signed || one.settings[subscriptionProtocol] == protocolSQS:
+	}
+	if err := s.rememberRemoval(ctx, one); err != nil {
+		return nil, err
+	}
+	if c.Signed || one.settings[subscriptionProtocol] == protocolSQS {
 		return protocol.Empty{}, s.deleteRecord(ctx, one.record.Account, one.record.Name)
 	}
 	err = s.changeSettings(ctx, c.Of, func(present settings) error {

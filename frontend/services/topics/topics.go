@@ -28,6 +28,8 @@ type Config struct {
 	// Signatures is NoSignatures, or the scheme and host in the address of the certificate with which subscribers check
 	// messages. Empty stands for the host that the publisher has used.
 	Signatures string
+	// NoDelete says that only operators can delete a topic that has subscriptions.
+	NoDelete bool
 }
 
 // Subscriptions is the part of the metadata service that only topics use. *metadata.Client implements it.

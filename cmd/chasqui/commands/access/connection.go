@@ -40,6 +40,8 @@ type Connection struct {
 	aliases  []string // other URLs of the endpoint
 	// urlBase is what precedes the account in the URLs that the service returns, or nil if none has been seen.
 	urlBase atomic.Pointer[string]
+	// isReviewed says that the command may make changes that lose messages; see review.go.
+	isReviewed atomic.Bool
 }
 
 // Connect returns a client for requests that may wait for messages.
@@ -50,14 +52,14 @@ func (s *Service) Connect(wait time.Duration) *Connection {
 		client.Transport = s.Transport
 	}
 	keys := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return credentials, nil })
-	return &Connection{
-		endpoint: s.Endpoint,
-		aliases:  s.aliases,
-		Client: sqs.New(sqs.Options{
-			BaseEndpoint: &s.Endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
-		}),
-		Topics: s.connectTopics(keys, client),
-	}
+	c := &Connection{endpoint: s.Endpoint, aliases: s.aliases}
+	options := []func(*middleware.Stack) error{c.requireReview}
+	c.Client = sqs.New(sqs.Options{
+		BaseEndpoint: &s.Endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
+		APIOptions: options,
+	})
+	c.Topics = s.connectTopics(keys, client, options)
+	return c
 }
 
 // sdkClient hides the method WriteTo of the SDK's bodies. The SDK closes a body when the answer begins, and WriteTo
@@ -137,6 +139,8 @@ func (c *Connection) Explain(what string, err error) error {
 	}
 	known := errors.As(err, &api) && api.ErrorCode() != unknownError
 	switch {
+	case errors.Is(err, errUnreviewed):
+		return fmt.Errorf("%s: %w", what, errUnreviewed)
 	case status >= http.StatusInternalServerError && !known:
 		return cli.Unavailable("%s: %s responded with HTTP status %d", what, c.endpoint, status)
 	case status != 0 && !known:

@@ -3,12 +3,15 @@ package access
 import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
+	"github.com/aws/smithy-go/middleware"
 )
 
-func (s *Service) connectTopics(keys aws.CredentialsProvider, client aws.HTTPClient) *sns.Client {
+func (s *Service) connectTopics(keys aws.CredentialsProvider, client aws.HTTPClient,
+	options []func(*middleware.Stack) error) *sns.Client {
 	endpoint := EndpointOfTopics(s.Endpoint)
 	return sns.New(sns.Options{
 		BaseEndpoint: &endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
+		APIOptions: options,
 	})
 }
 

@@ -140,6 +140,7 @@ func (c *BenchCommand) Run(g *cli.Global) (err error) {
 		return connection.Explain("create "+name, err)
 	}
 	defer func() {
+		connection.SkipReview() // the queue has only the messages of the benchmark
 		if _, failed := connection.DeleteQueue(context.WithoutCancel(ctx),
 			&sqs.DeleteQueueInput{QueueUrl: made.QueueUrl}); failed != nil {
 			err = errors.Join(err, connection.Explain("the queue "+name+" was not deleted", failed))

@@ -10,6 +10,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 )
 
 // States of a declared queue.
@@ -19,7 +20,7 @@ const (
 	stateChange  = "to change"
 	stateCreated = "created"
 	stateChanged = "changed"
-	stateKept    = "kept"    // with a longer retention or fewer permissions than declared
+	stateKept    = "kept"    // because a starting server has left out all its differences
 	stateRefused = "refused" // by the service
 	stateUnknown = "unknown" // because no answer came
 	stateUntried = "untried" // because no answer came about another queue
@@ -46,6 +47,14 @@ type appliedQueue struct {
 	url      *string         // nil while there is no such queue
 	// removedTags are the keys of the tags that only its previous declaration has.
 	removedTags []string
+	// resetsDeadLetter says that only its previous declaration has a dead-letter queue.
+	resetsDeadLetter bool
+	// planned has the changes of a topic that may have consequences. setsSecret says that it gets a secret, which is no
+	// difference, because it cannot be compared.
+	planned    []consequence.Change
+	setsSecret bool
+	// skipped has a sentence for each difference that a starting server leaves out.
+	skipped []string
 	// hasImplicitRetention says that it is a new dead-letter queue without a declared retention.
 	hasImplicitRetention bool
 	// fetches has the attributes with which the queue begins to fetch messages. Dead letters find out where they can move

@@ -14,9 +14,9 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/cmd/chasqui/commands/topics"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/cmd/chasqui/queuefile/hocon"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata/catalog"
 )
 
@@ -26,7 +26,7 @@ type applyCommand struct {
 	DryRun bool     `help:"Show what would change, without changing anything."`
 	Check  bool     `help:"Like --dry-run, but exit with 9 if anything differs from the file, or is undeclared."`
 	Prune  bool     `help:"Remove the undeclared subscriptions of declared topics, and the undeclared policies of declared users and roles."`
-	Yes    bool     `help:"Do not ask for confirmation if a shorter retention or --prune may delete messages."`
+	Yes    bool     `help:"Do not ask for confirmation if a change may lose messages."`
 
 	cli.ClusterFlags `embed:""`
 }
@@ -67,14 +67,15 @@ Users and roles also take policies (IAM documents by name), tags and disabled, a
 trustPolicy instead of trust and subjects. Like "chasqui user create", they need the metadata hosts, from the context,
 --data or --metadata. They belong to the account of the access key.
 
-If a shorter retention may delete messages now or within an hour, or if --prune would delete undelivered messages, the
-command asks for confirmation on a terminal. Otherwise it requires --yes.
+If a change may lose messages, the command asks for confirmation on a terminal before it changes anything. Otherwise it
+requires --yes. Such changes are those for which "chasqui queue set" asks, a shorter archive of a topic, and the removal
+of a subscription that has undelivered messages.
 
 The command also reads the configuration files of ElasticMQ, GoAWS and local-sns, and warns about settings that SQS and
 SNS do not have.
 
 "chasqui serve", "dev" and "up" apply the queues and topics at each start, from --queues FILE or from "queues:" in the
---config file. They never apply users or roles. With authentication, they do not widen existing policies.
+--config file. They never apply users or roles, or a change that could lose messages or restore revoked access.
 
 Passwords and webhook secrets cannot be compared, so each run sets them without reporting a change.
 
@@ -122,21 +123,18 @@ func (c *applyCommand) Run(g *cli.Global, selected *kong.Context, q *Command) er
 			return err
 		}
 	}
-	policy := askAboutLoss
-	if mode.dryRun {
-		policy = warnOfLoss
-	} else if c.Yes {
-		policy = acceptLoss
-	}
-	p, err := prepare(ctx, &q.Service, g, file, policy)
+	p, err := prepare(ctx, &q.Service, file, mode)
 	if err != nil {
 		return err
 	}
 	p.identities = identities
-	if c.Prune && policy == askAboutLoss && q.ServedBy(g, selected, &c.ClusterFlags) {
-		if err := c.confirmPruning(ctx, g, p, q.Output); err != nil {
-			return err
-		}
+	if mode.dryRun {
+		err = p.warnOfLosses(ctx, g)
+	} else {
+		err = p.connection.Confirm(ctx, g, q.Output, c.Yes, p.changes()...)
+	}
+	if err != nil {
+		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
@@ -145,15 +143,6 @@ func (c *applyCommand) Run(g *cli.Global, selected *kong.Context, q *Command) er
 
 // usualAccount is the account of a server that was given none.
 const usualAccount = "000000000000"
-
-// confirmPruning returns nil if the undeclared subscriptions may be removed, with the messages that wait for them.
-func (c *applyCommand) confirmPruning(ctx context.Context, g *cli.Global, p *plan, output string) error {
-	arns, err := subscriptionsToPrune(ctx, p.connection, p.file.Topics)
-	if err != nil || len(arns) == 0 {
-		return err
-	}
-	return topics.ConfirmRemoval(ctx, g, &c.ClusterFlags, output, arns...)
-}
 
 // Read reads files that declare queues.
 func Read(g *cli.Global, paths ...string) (*queuefile.File, error) {
@@ -196,7 +185,7 @@ func Warn(g *cli.Global, file *queuefile.File, flags map[string]string) error {
 // Apply lets a system on this machine have the queues that a file declares, and shows what it did. local says
 // where the system is and has its key. connect makes a transport reach it, whatever the address is.
 func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
-	connect func(*http.Transport), file *queuefile.File, guard *PermissionGuard) error {
+	connect func(*http.Transport), file *queuefile.File, start *Start) error {
 	s := access.Service{Endpoint: local.Endpoint, Region: local.Region, AccessKey: access.AnyKey, SecretKey: access.AnyKey,
 		Timeout: applyTimeout}
 	if local.KeyFile != "" {
@@ -217,7 +206,7 @@ func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
 	var stdout, stderr strings.Builder
 	buffered := *g
 	buffered.Stdout, buffered.Stderr = &stdout, &stderr
-	err := apply(ctx, &s, &buffered, file, guard)
+	err := start.apply(ctx, &s, &buffered, file)
 	for line := range strings.Lines(stderr.String()) {
 		fmt.Fprint(g.Stderr, catalog.RedactURLs(line))
 	}
@@ -239,47 +228,65 @@ func (e redactedError) Unwrap() error { return e.cause }
 // applyTimeout bounds each request that applies declared queues.
 const applyTimeout = 10 * time.Second
 
-// apply lets a service have declared queues and topics without asking anybody, and shows what it did.
-func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefile.File, guard *PermissionGuard) error {
-	p, err := prepare(ctx, s, g, file, avoidLoss)
-	if err != nil {
-		return err
-	}
-	guard.guardQueues(p.queues)
-	return p.apply(ctx, g, s.Output, applyMode{guard: guard})
-}
-
 // plan is how a service differs from a file.
 type plan struct {
 	connection *access.Connection
 	file       *queuefile.File
 	queues     []appliedQueue
+	topics     []appliedQueue
 	identities *identityPlan // nil if none are applied
 }
 
 // applyMode has the flags that say what is done with a plan.
 type applyMode struct {
 	dryRun, prune, failsOnDrift bool
-	guard                       *PermissionGuard // nil unless a server with authentication is starting
+	start                       *Start // nil unless a server is starting
 }
 
 // prepare compares a service with a file, and changes nothing.
-func prepare(ctx context.Context, s *access.Service, g *cli.Global, file *queuefile.File,
-	policy lossPolicy) (*plan, error) {
+func prepare(ctx context.Context, s *access.Service, file *queuefile.File, mode applyMode) (p *plan, err error) {
 	c := s.Connect(0)
 	file = &queuefile.File{Queues: slices.Clone(file.Queues), Topics: queuefile.JoinTopics(file.Topics)}
 	file.MarkDeadLetterQueues()
-	queues, err := compareWithGrants(ctx, c, file.Queues, file.Topics)
+	p = &plan{connection: c, file: file}
+	p.queues, err = compareWithGrants(ctx, c, file.Queues, file.Topics)
 	if err != nil {
 		return nil, err
 	}
-	return &plan{connection: c, file: file, queues: queues}, guardRetention(ctx, g, s, c, queues, policy)
+	if err := mode.start.reviewQueues(ctx, p.queues); err != nil {
+		return nil, err
+	}
+	return p, p.compareTopics(ctx, mode)
+}
+
+// changes returns all changes of the plan that may have consequences.
+func (p *plan) changes() (all []consequence.Change) {
+	for i := range p.queues {
+		if q := &p.queues[i]; q.State == stateCreate || q.State == stateChange {
+			all = append(all, q.request())
+		}
+	}
+	for i := range p.topics {
+		if t := &p.topics[i]; t.Error == "" {
+			all = append(all, t.planned...)
+		}
+	}
+	return all
+}
+
+// warnOfLosses prints what the command would ask about without --dry-run.
+func (p *plan) warnOfLosses(ctx context.Context, g *cli.Global) error {
+	found, err := access.Consequences(ctx, p.connection.Facts(), p.changes())
+	for _, text := range consequence.Questions(found) {
+		fmt.Fprintln(g.Stderr, "warning:", cli.Plain(text))
+	}
+	return err
 }
 
 // apply lets the service have the declared queues, and shows what it did.
 func (p *plan) apply(ctx context.Context, g *cli.Global, output string, mode applyMode) (err error) {
 	c, file, queues, dryRun := p.connection, p.file, p.queues, mode.dryRun
-	result := applied{Queues: queues}
+	result := applied{Queues: queues, Topics: p.topics}
 	if p.identities != nil { // first, because the policy of a queue or a topic cannot name a missing user
 		p.identities.apply(ctx, &result, dryRun)
 		defer p.identities.adviseOnKeys(g, &result)
@@ -300,14 +307,12 @@ func (p *plan) apply(ctx context.Context, g *cli.Global, output string, mode app
 			warnSources(ctx, g, c, *q.url)
 		}
 	}
-	if len(file.Topics) > 0 {
-		silent := slices.ContainsFunc(queues, func(q appliedQueue) bool { return q.State == stateUnknown })
-		result.Topics, err = applyTopics(ctx, c, file.Topics, mode, silent)
-		if err != nil {
+	if !dryRun {
+		if err := p.applyTopics(ctx, mode); err != nil {
 			return err
 		}
-		printWarnings(g, result.Topics)
 	}
+	printWarnings(g, result.Topics)
 	if slices.ContainsFunc(result.Topics, func(t appliedQueue) bool { return t.State == stateChanged }) {
 		err = dropGrants(ctx, c, file, queues)
 	}

@@ -14,6 +14,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/topics"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/policy"
 )
 
@@ -30,7 +31,7 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		q.guarded = q.policies.Attributes[policyAttribute] != ""
 		at := slices.IndexFunc(q.Changes, func(d queuefile.Difference) bool { return d.What == policyAttribute })
 		present := q.read[policyAttribute]
-		if q.retagged = at < 0 && len(q.left.Tags) > 0 && topics.ReadsTags(present); q.retagged {
+		if q.retagged = at < 0 && len(q.left.Tags) > 0 && consequence.ReadsTags(present); q.retagged {
 			at = len(q.Changes)
 			q.Changes = append(q.Changes, queuefile.Difference{What: policyAttribute, From: present, To: present})
 		}

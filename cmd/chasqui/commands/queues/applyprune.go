@@ -9,6 +9,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/topics"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata/catalog"
 )
 
@@ -24,32 +25,6 @@ func undeclaredSubscriptions(declared *queuefile.Topic, present *topics.Descript
 	return slices.DeleteFunc(slices.Clone(present.Subscriptions), func(one topics.Subscription) bool {
 		return one.Pending || isDeclared[one.ARN] || isDeclared[one.Declared(account).Subscriber]
 	})
-}
-
-// subscriptionsToPrune returns the ARNs of the subscriptions that --prune will remove.
-func subscriptionsToPrune(ctx context.Context, c *access.Connection, declared []queuefile.Topic) ([]string, error) {
-	if len(declared) == 0 {
-		return nil, nil
-	}
-	all, err := topics.All(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	var arns []string
-	for i := range declared {
-		at := slices.IndexFunc(all, func(arn string) bool { return access.QueueName(arn) == declared[i].Name })
-		if at < 0 {
-			continue
-		}
-		present, err := topics.Describe(ctx, c, all[at])
-		if err != nil {
-			return nil, err
-		}
-		for _, one := range undeclaredSubscriptions(&declared[i], present) {
-			arns = append(arns, one.ARN)
-		}
-	}
-	return arns, nil
 }
 
 // pruneSubscriptions notes the undeclared subscriptions of a topic, or removes them. It must run after the declared
@@ -69,6 +44,7 @@ func pruneSubscriptions(ctx context.Context, c *access.Connection, t *appliedQue
 			t.Undeclared = append(t.Undeclared, what)
 			continue
 		}
+		t.planned = append(t.planned, consequence.Change{Action: "Unsubscribe", Target: one.ARN})
 		removal := queuefile.Difference{What: what, From: is.String(), IsRemoval: true}
 		err := t.change(removal, mode.dryRun, func() error {
 			if _, err := c.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN}); err != nil {

@@ -15,6 +15,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/node"
 )
 
@@ -64,6 +65,7 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 	q.State, q.arn, q.read = stateSame, attributes["QueueArn"], attributes
 	there := declared.InAccount(access.AccountInARN(q.arn))
 	q.removedTags = there.ResetRemoved(attributes, tags)
+	q.resetsDeadLetter = declared.DeadLetter == nil && there.DeadLetter != nil
 	hasUsualRetention := attributes[access.RetentionAttribute] == usualRetention
 	if declared.Retention == queuefile.ElasticMQRetention && hasUsualRetention {
 		there.Attributes[access.RetentionAttribute] = cmp.Or(there.Attributes[access.RetentionAttribute],
@@ -77,6 +79,21 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 		q.State = stateChange
 	}
 	return q, nil
+}
+
+// request returns what is left to do for a queue, as one change.
+func (q *appliedQueue) request() consequence.Change {
+	if q.url == nil {
+		attributes := map[string]string{access.RetentionAttribute: usualRetention}
+		maps.Copy(attributes, q.left.Attributes)
+		return consequence.Change{Action: "CreateQueue", Target: q.Name, Attributes: attributes}
+	}
+	change := consequence.Change{Action: "SetQueueAttributes", Target: *q.url, Before: q.read,
+		Attributes: maps.Clone(q.left.Attributes), Tags: q.left.Tags, RemovedTags: q.removedTags}
+	if target := q.left.DeadLetter; target != nil {
+		change.Attributes[access.RedrivePolicyAttribute] = target.RedrivePolicy(target.Name)
+	}
+	return change
 }
 
 // presentSettings returns the attributes of a queue, and its tags if any are declared.
@@ -103,9 +120,9 @@ func presentSettings(ctx context.Context, c *access.Connection, url *string,
 const (
 	// ourPrefix begins the names of attributes that SQS does not have.
 	ourPrefix = "Chasqui"
-	// logAttribute belongs to a consumer group, and retentionAttribute to a log.
-	logAttribute, retentionAttribute = ourPrefix + "Log", ourPrefix + "Retention"
-	protectionAttribute              = ourPrefix + "DeletionProtection"
+	// logAttribute belongs to a consumer group.
+	logAttribute          = ourPrefix + "Log"
+	redriveAllowAttribute = "RedriveAllowPolicy"
 	// consumersAttribute tells who receives from a queue, and how far its move is.
 	consumersAttribute = ourPrefix + "Consumers"
 )

@@ -37,7 +37,7 @@ func TestAnInterruptedApply(t *testing.T) {
 		Timeout: applyTimeout}
 	var out strings.Builder
 	file := &queuefile.File{Queues: []queuefile.Queue{{Name: "a"}, {Name: "b"}}}
-	err := apply(ctx, &s, &cli.Global{Stdout: &out}, file, nil)
+	err := new(Start).apply(ctx, &s, &cli.Global{Stdout: &out}, file)
 	require.EqualError(t, err, "interrupted; run the command again to apply the remaining changes")
 	require.Zero(t, cli.ExitCode(err, 0))
 	require.Regexp(t, "queues: (1 unknown, 1 untried|2 unknown)\n", out.String())

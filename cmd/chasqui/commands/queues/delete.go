@@ -15,6 +15,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata"
 )
 
@@ -42,6 +43,7 @@ type deleteCommand struct {
 	Admin             bool   `help:"Delete the queue through the metadata hosts, even if --no-delete-queue is set."`
 	Force             bool   `help:"With --admin: delete the queue even if it is protected against deletion."`
 	Final             bool   `help:"With --admin: discard the messages immediately. The queue cannot be restored."`
+	Yes               bool   `help:"Do not ask for confirmation if messages may be lost."`
 	access.AdminFlags `embed:""`
 }
 
@@ -52,6 +54,10 @@ hosts, so their addresses must be reachable.
 
 Unless you pass --final, the queue can be restored for one day, or for the --restore-window of the metadata hosts. Its
 messages use storage for another hour after that.
+
+The command asks for confirmation on a terminal, and otherwise requires --yes, if the queue is the dead-letter queue of
+another queue or of a subscription. If the queue cannot be restored, as with --final or on AWS, it also asks if the
+queue has messages or is subscribed to a topic.
 
 Examples:
 
@@ -75,13 +81,18 @@ func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, q *Command) e
 	if err := q.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
+	ctx := context.Background() // Ctrl-C ends the process here: nothing has been deleted
 	connection := q.Connect(0)
 	url, err := connection.QueueURL(ctx, c.Name)
 	if err != nil {
 		return err
 	}
+	change := consequence.Change{Action: "DeleteQueue", Target: *url}
+	if err := connection.Confirm(ctx, g, q.Output, c.Yes, change); err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
 	if _, err := connection.DeleteQueue(ctx, &sqs.DeleteQueueInput{QueueUrl: url}); err != nil {
 		return connection.Explain("delete queue "+c.Name, err)
 	}
@@ -89,7 +100,22 @@ func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, q *Command) e
 	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"deleted " + line.Name}})
 }
 
+// confirmAsAdministrator has connections of its own, because Ctrl-C must end the process at the question.
+func (c *deleteCommand) confirmAsAdministrator(g *cli.Global, form string) error {
+	admin, err := access.Open(g, &c.ClusterFlags)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	change := consequence.Change{Action: "DeleteQueue", Target: c.Account + "/" + c.Name, IsFinal: c.Final}
+	facts := access.AdminFacts{Admin: admin, Account: c.Account}
+	return access.Confirm(context.Background(), g, facts, form, c.Yes, change)
+}
+
 func (c *deleteCommand) administrate(g *cli.Global, form string) error {
+	if err := c.confirmAsAdministrator(g, form); err != nil {
+		return err
+	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
 		record, err := admin.Client.Delete(ctx, metadata.DeleteRequest{Account: c.Account, Name: c.Name, Force: c.Force,
 			Final: c.Final})

@@ -3,12 +3,14 @@
 package queues
 
 import (
+	"context"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata/catalog"
 )
 
@@ -31,12 +33,16 @@ Example:
 type logSeekCommand struct {
 	Queue string `arg:"" help:"Name or URL of the consumer group, or of the log itself." complete:"queue"`
 	To    string `help:"New position: earliest, latest, or a time, given as 2026-01-31T12:00:00Z, as 1h for an hour ago, or as a Unix time." required:"" placeholder:"POSITION"`
+	Yes   bool   `help:"Do not ask for confirmation if redriven messages may be deleted."`
 }
 
 // Help is shown by chasqui log seek --help.
 func (*logSeekCommand) Help() string {
 	return `The group then receives all messages from this position on, including those that it has already consumed.
 Deleting a message that was in flight during the seek has no effect. Other groups are not affected.
+
+The seek drops the messages that the group holds. If a redrive has moved messages into the group, and any may still
+wait, the command asks for confirmation on a terminal. Otherwise it requires --yes.
 
     chasqui queue create orders -a ChasquiRetention=log                # a log keeps its messages
     chasqui queue create billing -a ChasquiLog=orders                  # and this is a consumer group of it
@@ -59,8 +65,7 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 	if err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
+	ctx := context.Background() // Ctrl-C ends the process here: nothing has been changed
 	connection := l.Connect(0)
 	url, err := connection.QueueURL(ctx, c.Queue)
 	if err != nil {
@@ -81,8 +86,15 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 			return cli.Misused("--to %s: this time is in the future; use latest to start with the next new message", c.To)
 		}
 	}
-	if _, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url,
-		Attributes: map[string]string{ourPrefix + "Seek": to}}); err != nil {
+	seek := map[string]string{ourPrefix + "Seek": to}
+	change := consequence.Change{Action: "SetQueueAttributes", Target: *url, Attributes: seek}
+	if err := connection.Confirm(ctx, g, l.Output, c.Yes, change); err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
+	request := &sqs.SetQueueAttributesInput{QueueUrl: url, Attributes: seek}
+	if _, err := connection.SetQueueAttributes(ctx, request); err != nil {
 		return connection.Explain("seek in "+access.QueueName(*url), err)
 	}
 	return cli.Show(g.Stdout, l.Output, map[string]string{"queue": access.QueueName(*url), "to": to}, nil,

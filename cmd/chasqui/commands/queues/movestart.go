@@ -99,6 +99,7 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	if err := exported.warn(g); err != nil {
 		return err
 	}
+	here.SkipReview() // new queues get the settings of the old ones, and existing queues keep theirs
 	carryOut(ctx, here, queues)
 	result := applied{Queues: queues}
 	err = result.show(ctx, g, m.Output, "fix the errors, and run the command again")

@@ -4,13 +4,14 @@ package queues
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 )
 
 type purgeCommand struct {
@@ -50,27 +51,9 @@ func (c *purgeCommand) Run(g *cli.Global, q *Command) error {
 	if c.Deleted {
 		return c.eraseDeleted(g, q, connection, line)
 	}
-	if !c.Yes {
-		attributes, err := connection.Attributes(ctx, url)
-		if err != nil {
-			return err
-		}
-		if attributes[protectionAttribute] == "true" {
-			return cli.Misused("queue %s is protected against deletion and purges; turn off the protection first: "+
-				"chasqui queue set %s -a %s=false", line.Name, line.Name, protectionAttribute)
-		}
-		lasting := " permanently"
-		if attributes[retentionAttribute] == "log" || attributes[logAttribute] != "" {
-			lasting = ", but not from the log"
-		} else if kept := attributes[keepDeletedAttribute]; kept != "" && kept != "0" {
-			lasting = ", which keeps them for a replay"
-		}
-		effect := fmt.Sprintf("this would delete about %s visible, %s in flight and %s delayed messages of %s%s",
-			attributes["ApproximateNumberOfMessages"], attributes["ApproximateNumberOfMessagesNotVisible"],
-			attributes["ApproximateNumberOfMessagesDelayed"], line.Name, lasting)
-		if err := g.ConfirmDeletion(q.Output, effect); err != nil {
-			return err
-		}
+	change := consequence.Change{Action: "PurgeQueue", Target: *url}
+	if err := connection.Confirm(ctx, g, q.Output, c.Yes, change); err != nil {
+		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
@@ -82,16 +65,14 @@ func (c *purgeCommand) Run(g *cli.Global, q *Command) error {
 
 // eraseDeleted erases the messages that a queue keeps after their delete.
 func (c *purgeCommand) eraseDeleted(g *cli.Global, q *Command, connection *access.Connection, line queueLine) error {
-	if !c.Yes {
-		effect := "this would permanently erase all deleted messages that " + line.Name + " keeps"
-		if err := g.ConfirmDeletion(q.Output, effect); err != nil {
-			return err
-		}
+	take := &peek.Take{Action: peek.EraseAll, State: peek.Deleted}
+	change := consequence.Change{Action: protocol.TakeAction, Target: line.URL, Take: take}
+	if err := connection.Confirm(context.Background(), g, q.Output, c.Yes, change); err != nil {
+		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	_, err := connection.Inspect(line.URL).Take(ctx, &peek.Take{Action: peek.EraseAll, State: peek.Deleted})
-	if err != nil {
+	if _, err := connection.Inspect(line.URL).Take(ctx, take); err != nil {
 		return err
 	}
 	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"erased the deleted messages of " + line.Name}})

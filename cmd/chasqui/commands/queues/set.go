@@ -13,6 +13,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
@@ -22,15 +24,17 @@ type setCommand struct {
 	Name          string `arg:"" help:"Name or URL of the queue." complete:"queue"`
 	queueSettings `embed:""`
 	Untag         []string `help:"Keys of tags to remove." placeholder:"KEY"`
-	Yes           bool     `help:"Do not ask for confirmation if a shorter retention may delete messages."`
+	Yes           bool     `help:"Do not ask for confirmation if the change may lose messages."`
 }
 
 // Help is shown by chasqui queue set --help.
 func (*setCommand) Help() string {
 	return `Other settings are not changed.
 
-If a shorter retention may delete messages now or within an hour, the command asks for confirmation on a terminal.
-Otherwise it requires --yes. A queue with deletion protection rejects any shorter retention.
+If the change may lose messages, the command asks for confirmation on a terminal. Otherwise it requires --yes. Such
+changes are a shorter retention that deletes messages now or within an hour, a dead-letter queue with a shorter
+retention than its source, and a policy or a size limit that rejects the messages of a topic. A queue with deletion
+protection rejects any shorter retention.
 
 Examples:
 
@@ -55,11 +59,13 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return err
 	}
-	effect, err := retentionEffect(ctx, g, connection, *url, withTaggedSettings(attributes, c.Tag, c.Untag))
-	if err == nil && effect != "" && !c.Yes {
-		err = g.ConfirmDeletion(q.Output, effect)
+	change := consequence.Change{
+		Action: "SetQueueAttributes", Target: *url, Attributes: maps.Clone(attributes), Tags: c.Tag, RemovedTags: c.Untag,
 	}
-	if err != nil {
+	if c.DLQ != "" {
+		change.Attributes[access.RedrivePolicyAttribute] = new(queuefile.DeadLetter).RedrivePolicy(c.DLQ)
+	}
+	if err := connection.Confirm(ctx, g, q.Output, c.Yes, change); err != nil {
 		return err
 	}
 

@@ -10,62 +10,43 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sns/types"
 
-	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/topics"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata/catalog"
 )
 
-// applyTopics lets a service have declared topics, or only looks what differs. silent says that it has not answered
-// before.
-func applyTopics(
-	ctx context.Context, c *access.Connection, declared []queuefile.Topic, mode applyMode, silent bool,
-) ([]appliedQueue, error) {
-	results := make([]appliedQueue, len(declared))
-	var arns []string
-	if !silent {
-		var err error
-		if arns, err = topics.All(ctx, c); err != nil {
-			return nil, err
-		}
-	}
-	for i := range declared {
-		t := &results[i]
-		t.Name = declared[i].Name
-		if silent {
-			t.fail(stateUntried, errUntried)
-			continue
-		}
-		if err := applyTopic(ctx, c, &declared[i], arns, t, mode); cli.ExitCode(err, 0) == cli.ExitUnavailable {
-			silent = true
-			t.fail(stateUnknown, err)
-		} else if err != nil {
-			t.fail(stateRefused, err)
-		}
-	}
-	return results, nil
-}
-
-// applyTopic creates or changes one topic.
-func applyTopic(
-	ctx context.Context, c *access.Connection, declared *queuefile.Topic, arns []string, t *appliedQueue, mode applyMode,
+// applyTopic creates or changes one topic, or only finds out what differs. arns are those of all topics.
+func (p *plan) applyTopic(
+	ctx context.Context, declared *queuefile.Topic, arns []string, t *appliedQueue, mode applyMode,
 ) (err error) {
-	dryRun := mode.dryRun
+	c, dryRun := p.connection, mode.dryRun
 	present, arn, given := &topics.Description{}, "", map[string]string(nil)
+	t.State = stateCreate
 	if at := slices.IndexFunc(arns, func(arn string) bool { return access.QueueName(arn) == declared.Name }); at >= 0 {
 		arn, t.State = arns[at], stateSame
 		if present, err = topics.Describe(ctx, c, arn); err != nil {
 			return err
 		}
-	} else if t.State = stateCreate; !dryRun {
-		mode.guard.noteNewTopic(t.Name)
-		if arn, given, err = createTopic(ctx, c, declared, arns); err != nil {
-			return err
+	} else {
+		mode.start.noteNewTopic(t.Name)
+	}
+	if dryRun {
+		err = p.checkSubscriptions(ctx, declared, present, mode)
+	} else if t.State == stateCreate {
+		if arn, given, err = createTopic(ctx, c, declared, arns); err == nil {
+			t.State = stateCreated
 		}
-		t.State = stateCreated
+	}
+	if err != nil {
+		return err
 	}
 	t.arn = arn
+	change := func(name, value string) consequence.Change {
+		return consequence.Change{Action: "SetTopicAttributes", Target: arn, Before: present.Attributes,
+			Attributes: map[string]string{name: value}}
+	}
 	carryOut := func(what, from, to string, change func() error) error {
 		return t.change(queuefile.Difference{What: what, From: from, To: to}, dryRun, change)
 	}
@@ -77,7 +58,7 @@ func applyTopic(
 			name == webhookFormat && present.Attributes[name] == "" && value == catalog.WebhookBody {
 			continue
 		}
-		if !mode.guard.allowsTopicAttribute(t, name, present.Attributes[name], value) {
+		if !mode.permits(ctx, t, name, change(name, value)) {
 			continue
 		}
 		err := carryOut(name, present.Attributes[name], value, func() error {
@@ -100,6 +81,11 @@ func applyTopic(
 		if is, tagged := present.Tags[key]; tagged && is == value {
 			continue
 		}
+		tagging := consequence.Change{Action: "TagResource", Target: arn, Before: present.Attributes,
+			Tags: map[string]string{key: value}}
+		if !mode.permits(ctx, t, consequence.TagSetting(key), tagging) {
+			continue
+		}
 		err := carryOut("tag "+key, present.Tags[key], value, func() error {
 			if t.State == stateCreated {
 				return nil
@@ -114,27 +100,22 @@ func applyTopic(
 			return err
 		}
 	}
-	allowed, err := mode.guard.allowedSubscriptions(ctx, c, t, declared.Subscriptions, present.Subscriptions)
-	if err != nil {
-		return err
-	}
-	if len(t.warnings) > 0 && t.State == stateSame { // so far only the guard has added warnings
-		t.State = stateKept
-	}
-	t.warnings = append(t.warnings, lostSettings(declared.Name, allowed, present)...)
 	subscribed := map[string]bool{}
-	err = applySubscriptions(ctx, c, arn, allowed, present.Subscriptions, subscribed, carryOut, dryRun)
+	err = applySubscriptions(ctx, c, t, declared.Subscriptions, present.Subscriptions, subscribed, mode)
 	if err == nil {
 		err = pruneSubscriptions(ctx, c, t, undeclaredSubscriptions(declared, present), subscribed, mode)
 	}
 	set := func() error { return setOfTopic(ctx, c, arn, webhookSecret, secret) }
 	switch {
-	case !declares:
-	case has && secret == "":
+	case !declares, !has && secret == "":
+	case has && secret != "": // no service shows a secret, so it cannot be compared
+		if mode.permitsSecret(ctx, t, webhookSecret, change(webhookSecret, secret)) && !dryRun {
+			return cmp.Or(err, set())
+		}
+	case !mode.permits(ctx, t, webhookSecret, change(webhookSecret, secret)):
+	case has:
 		return cmp.Or(err, carryOut(webhookSecret, hidden, "", set))
-	case has && !dryRun: // no service shows a secret, so it cannot be compared
-		return cmp.Or(err, set())
-	case !has && secret != "" && err == nil: // webhooks that came before the subscribers would be dropped
+	case err == nil: // webhooks that came before the subscribers would be dropped
 		return carryOut(webhookSecret, "", hidden, set)
 	}
 	return err
@@ -209,52 +190,80 @@ func createTopic(ctx context.Context, c *access.Connection, declared *queuefile.
 // one subscriber's messages to another. So no filter lets less pass until all new subscribers and filters are there.
 // It adds the ARN of each subscription that it makes or changes to subscribed.
 func applySubscriptions(
-	ctx context.Context, c *access.Connection, topic string, declared []queuefile.Subscription,
-	present []topics.Subscription, subscribed map[string]bool,
-	carryOut func(what, from, to string, change func() error) error, dryRun bool,
+	ctx context.Context, c *access.Connection, t *appliedQueue, declared []queuefile.Subscription,
+	present []topics.Subscription, subscribed map[string]bool, mode applyMode,
 ) error {
-	account := access.AccountInARN(topic)
+	account := access.AccountInARN(t.arn)
+	bySubscriber := map[string]*topics.Subscription{}
+	for i := range slices.Backward(present) {
+		bySubscriber[present[i].Declared(account).Subscriber] = &present[i]
+	}
 	var changes []func() error
 	var filters []filterChange
-	for i := range declared {
-		wanted := declared[i].Shown(account)
+	for _, next := range declared {
+		wanted := next.Shown(account)
+		what, one := "subscriber "+wanted.Subscriber, bySubscriber[wanted.Subscriber]
 		subscribe := func() error {
-			one, err := topics.SubscribeAs(ctx, c, topic, &declared[i])
+			made, err := topics.SubscribeAs(ctx, c, t.arn, &next)
 			if err == nil {
-				subscribed[one.ARN] = true
+				subscribed[made.ARN] = true
 			}
 			return err
 		}
 		from := func(before string) error {
-			return carryOut("subscriber "+wanted.Subscriber, before, wanted.String(), subscribe)
+			return t.change(queuefile.Difference{What: what, From: before, To: wanted.String()}, mode.dryRun, subscribe)
 		}
-		at := slices.IndexFunc(present, func(one topics.Subscription) bool {
-			return one.Declared(account).Subscriber == wanted.Subscriber
-		})
-		if at < 0 {
+		if one == nil {
+			if !mode.permits(ctx, t, what, subscribing(t.arn, &next)) {
+				continue
+			}
 			if err := from(""); err != nil {
 				return err
 			}
 			continue
 		}
-		is := present[at].Declared(account)
-		if present[at].Pending || is.String() == wanted.String() {
-			barred, err := isBarred(ctx, c, topic, declared[i].Queues(account))
-			switch {
-			case err != nil:
-				return err
-			case barred:
-				changes = append(changes, func() error { return from("rejected by a queue") })
-			case declared[i].HasPassword() && !dryRun: // which no service shows
-				changes = append(changes, subscribe)
-			}
+
+		is := one.Declared(account)
+		isSame := one.Pending || is.String() == wanted.String()
+		var steps []consequence.Change
+		if !isSame {
+			steps = append(steps, one.ChangeTo(&wanted))
+		}
+		barring, err := barringQueues(ctx, c, t.arn, next.Queues(account))
+		if err != nil {
+			return err
+		}
+		for _, name := range mode.start.withoutNewQueues(barring) { // SubscribeAs lets the topic send to them
+			steps = append(steps, consequence.Change{Action: "AddPermission", Target: name})
+		}
+		if !mode.permits(ctx, t, what, steps...) {
 			continue
 		}
+		if next.HasPassword() { // which no service shows
+			again := subscribing(t.arn, &next)
+			again.Before = map[string]string{"Endpoint": one.Subscriber}
+			if !mode.permitsSecret(ctx, t, "the password of "+what, again) {
+				if one.Pending {
+					continue
+				}
+				next.Subscriber = one.ARN // by which SubscribeAs changes only the settings
+			}
+		}
+		if text := one.Loses(&next); text != "" {
+			t.warnings = append(t.warnings, "topic "+t.Name+": "+text)
+		}
+
 		change := func() error { return from(is.String()) }
-		if queuefile.Same(is.Filter, wanted.Filter) && is.OfBody == wanted.OfBody {
+		switch {
+		case isSame && len(barring) > 0:
+			changes = append(changes, func() error { return from("rejected by a queue") })
+		case isSame && next.HasPassword() && !mode.dryRun:
+			changes = append(changes, subscribe)
+		case isSame:
+		case queuefile.Same(is.Filter, wanted.Filter) && is.OfBody == wanted.OfBody:
 			changes = append(changes, change)
-		} else {
-			filters = append(filters, filterChange{present: &present[at], from: is, to: wanted, carryOut: change})
+		default:
+			filters = append(filters, filterChange{present: one, from: is, to: wanted, carryOut: change})
 		}
 	}
 	for _, step := range changes {
@@ -262,32 +271,31 @@ func applySubscriptions(
 			return err
 		}
 	}
-	return changeFilters(ctx, c, filters, dryRun)
+	return changeFilters(ctx, c, filters, mode.dryRun)
 }
 
-// lostSettings returns a warning for each subscription that has settings which its declaration leaves out.
-func lostSettings(topic string, declared []queuefile.Subscription, present *topics.Description) (warnings []string) {
-	account, byName := access.AccountInARN(present.ARN), map[string]topics.Subscription{}
-	for _, one := range present.Subscriptions {
-		byName[one.Declared(account).Subscriber] = one
+// subscribing returns the change that subscribes a declared subscriber to a topic.
+func subscribing(topic string, declared *queuefile.Subscription) consequence.Change {
+	endpoint := declared.Subscriber
+	if queuefile.CheckName(endpoint) == nil {
+		endpoint = strings.Replace(strings.TrimSuffix(topic, access.QueueName(topic)), ":sns:", ":sqs:", 1) + endpoint
 	}
-	for _, wanted := range declared {
-		one := byName[wanted.Shown(account).Subscriber]
-		if text := one.Loses(&wanted); text != "" {
-			warnings = append(warnings, "topic "+topic+": "+text)
-		}
-	}
-	return warnings
+	return consequence.Change{Action: "Subscribe", Target: topic, Attributes: map[string]string{"Endpoint": endpoint}}
 }
 
-// isBarred reports whether one of the queues of a subscription is missing, or refuses the topic.
-func isBarred(ctx context.Context, c *access.Connection, topic string, queues []string) (bool, error) {
+// barringQueues returns those queues of a subscription that are missing, or that do not let the topic send.
+func barringQueues(ctx context.Context, c *access.Connection, topic string, queues []string) ([]string, error) {
+	var barring []string
 	for _, name := range queues {
-		if admits, err := topics.Admits(ctx, c, topic, name); err != nil || !admits {
-			return true, err
+		admits, err := topics.Admits(ctx, c, topic, name)
+		if err != nil {
+			return nil, err
+		}
+		if !admits {
+			barring = append(barring, name)
 		}
 	}
-	return false, nil
+	return barring, nil
 }
 
 // exportTopics declares the topics whose names begin with prefix. Many services that speak SQS have none.

@@ -12,6 +12,7 @@ import (
 
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 )
 
 // severalAttribute sets several attributes of a subscription or of a topic's webhook in one step.
@@ -121,6 +122,24 @@ func (one *Subscription) set(ctx context.Context, c *access.Connection, name, va
 		return c.Explain("change the subscription of "+one.name(), err)
 	}
 	return nil
+}
+
+// ChangeTo returns the change that gives a subscription the settings of a declaration.
+func (one *Subscription) ChangeTo(next *queuefile.Subscription) consequence.Change {
+	wanted := &Subscription{Raw: next.Raw, Filter: next.Filter, DeadLetter: next.DeadLetter}
+	if next.OfBody {
+		wanted.FilterScope = scopeOfBodies
+	}
+	is, shall := one.attributes(), wanted.attributes()
+	change := consequence.Change{
+		Action: "SetSubscriptionAttributes", Target: one.ARN, Before: is, Attributes: map[string]string{},
+	}
+	for _, name := range []string{access.RedrivePolicyAttribute, rawAttribute, scopeAttribute, filterAttribute} {
+		if !queuefile.Same(is[name], shall[name]) {
+			change.Attributes[name] = shall[name]
+		}
+	}
+	return change
 }
 
 // Loses says which settings of a subscription a declaration removes by leaving them out, or returns "".

@@ -12,6 +12,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/policy"
 )
 
@@ -96,7 +97,8 @@ func (g *Grants) warn(topic, queue string, denied bool) {
 
 // candidates returns the topics that a policy may admit.
 func (g *Grants) candidates(ctx context.Context, text string) (arns []string, err error) {
-	if !strings.Contains(text, ":sns:") && !strings.Contains(text, policy.ServiceOfTopics) && !ReadsTags(text) {
+	namesTopics := strings.Contains(text, ":sns:") || strings.Contains(text, policy.ServiceOfTopics)
+	if !namesTopics && !consequence.ReadsTags(text) {
 		return nil, nil
 	}
 	if g.all == nil {

@@ -62,6 +62,7 @@ func (p *preparation) findDeadLetters(ctx context.Context, name string) (string,
 
 // run prepares the queues of a subscription, and then calls submit. It sets deadLetter if it creates that queue.
 func (p *preparation) run(ctx context.Context, subscriber string, deadLetter *string, submit func() error) error {
+	p.SkipReview() // a policy only gets a statement, or loses it again if no subscription needs it
 	err := p.letTopicSend(ctx, subscriber)
 	if err == nil && p.missing != "" {
 		err = p.createDeadLetters(ctx, deadLetter)

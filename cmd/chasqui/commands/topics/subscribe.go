@@ -19,6 +19,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/services/console/diagnosis"
 )
@@ -179,12 +180,9 @@ const QueueProtocol = "sqs"
 
 const policyAttribute = string(types.QueueAttributeNamePolicy)
 
-// ReadsTags reports whether a policy depends on the tags of its queue.
-func ReadsTags(text string) bool { return strings.Contains(strings.ToLower(text), "aws:resourcetag") }
-
 // TagsFor returns the tags of a queue if one of the policies reads them, and the caller may list them.
 func TagsFor(ctx context.Context, c *access.Connection, url *string, policies ...string) (map[string]string, error) {
-	if !slices.ContainsFunc(policies, ReadsTags) {
+	if !slices.ContainsFunc(policies, consequence.ReadsTags) {
 		return nil, nil
 	}
 	got, err := c.ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
@@ -199,12 +197,7 @@ func TagsFor(ctx context.Context, c *access.Connection, url *string, policies ..
 
 // topicMaySend reports whether the policy of a queue with some tags lets a topic send.
 func topicMaySend(text, topic, queue string, tags map[string]string) bool {
-	if text == "" {
-		return false
-	}
-	request := sendRequest(topic, queue)
-	request.QueueTags = tags
-	return policy.Decide(policy.Load(text, policy.OfQueue), nil, request).Allowed
+	return consequence.TopicMaySend(text, topic, access.AccountInARN(queue), access.QueueName(queue), tags)
 }
 
 // surelyRefuses reports whether the policy of a queue refuses a topic, whatever the tags and organisations are.
@@ -429,7 +422,8 @@ func (c *unsubscribeCommand) Run(g *cli.Global, selected *kong.Context, t *Comma
 	if err != nil {
 		return err
 	}
-	if err := c.confirm(ctx, g, selected, t, topic, access.QueueName(one.ARN)); err != nil {
+	change := consequence.Change{Action: "Unsubscribe", Target: one.ARN}
+	if err := connection.Confirm(ctx, g, t.Output, c.Yes, change); err != nil {
 		return err
 	}
 	ctx, release := cli.UntilSignal()

@@ -20,6 +20,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/services/console/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -259,6 +260,16 @@ func (d *Description) explainPending(record *catalog.Queue, problem string) {
 	}
 }
 
+// undeliveredHelp is a paragraph in the help of the commands that delete subscriptions.
+const undeliveredHelp = `If messages are waiting for delivery, or are kept after a failed delivery, the command asks for
+confirmation on a terminal. Otherwise it requires --yes. The same holds if it cannot count them, as on AWS.`
+
+// undeliveredFlags are the flags of these commands.
+type undeliveredFlags struct {
+	Yes              bool `help:"Do not ask for confirmation if undelivered messages would be deleted."`
+	cli.ClusterFlags `embed:""`
+}
+
 type deleteCommand struct {
 	Name             string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
 	undeliveredFlags `embed:""`
@@ -286,7 +297,8 @@ func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, t *Command) e
 	if err != nil {
 		return err
 	}
-	if err := c.confirm(ctx, g, selected, t, arn, ""); err != nil {
+	change := consequence.Change{Action: "DeleteTopic", Target: arn}
+	if err := connection.Confirm(ctx, g, t.Output, c.Yes, change); err != nil {
 		return err
 	}
 	ctx, release := cli.UntilSignal()

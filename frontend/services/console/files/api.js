@@ -59,8 +59,9 @@ export function watch(path, take, fail) {
 
 // Refusal is an error that the server has explained.
 export class Refusal extends Error {
-  constructor({ message, code }, status = 0) {
+  constructor({ message, code, name = '' }, status = 0) {
     super(message);
+    this.toType = name; // is set if the server executes the action only after a person has typed this name
     this.code = code;
     this.status = status;
   }
@@ -69,11 +70,23 @@ export class Refusal extends Error {
 // load returns what a resource shows now.
 export const load = (path) => ask(base + path, {}, silent);
 
+let accepted = '';
+
+// accepting calls run. Meanwhile, actions tell the server that a person has read their consequences for a queue or a topic.
+export async function accepting(name, run) {
+  accepted = name;
+  try {
+    return await run();
+  } finally {
+    accepted = '';
+  }
+}
+
 // act carries out an action, such as SendMessage, with a request as in the SQS API, or a form for SNS. account is the owner of the
 // queue, if that is not the visitor's own. confirm is the name of what is to be purged or deleted, as a person has typed it.
 export function act(action, request, { account = '', confirm = '', headers = {} } = {}) {
   return ask(`${base}${action}${account && `?${new URLSearchParams({ account })}`}`, {
-    method: 'POST', body: typeof request === 'string' ? request : JSON.stringify(request), headers: { ...headers, 'Content-Type': 'application/json', 'Chasqui-Console': '1', ...(confirm && { 'Chasqui-Confirm': confirm }) },
+    method: 'POST', body: typeof request === 'string' ? request : JSON.stringify(request), headers: { 'Chasqui-Accept': accepted, ...headers, 'Content-Type': 'application/json', 'Chasqui-Console': '1', ...(confirm && { 'Chasqui-Confirm': confirm }) },
   }, 'There was no response, so the action may or may not have been carried out. Check before you try again.');
 }
 
@@ -103,5 +116,5 @@ async function ask(url, options, unanswered) {
   }
   if (response.ok) return answer;
   const message = answer.message || answer.Message; // SQS spells it so if a permission is missing
-  throw new Refusal({ message: message || `The console server responded with status ${response.status}.`, code: answer.code || (answer.__type ?? '').split('#').pop() }, response.status);
+  throw new Refusal({ message: message || `The console server responded with status ${response.status}.`, code: answer.code || (answer.__type ?? '').split('#').pop(), name: answer.name }, response.status);
 }

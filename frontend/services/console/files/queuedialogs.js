@@ -2,7 +2,7 @@
 import { html, each } from './page/template.js';
 import { act, ifUnchanged, load, onConflict } from './api.js';
 import { bytesIn, lasting, many, moment, secondsIn, span } from './words.js';
-import { openForm, say } from './dialog.js';
+import { confirmed, openForm, say } from './dialog.js';
 import { pairsEditor, pairsOf, attributesOf } from './pairs.js';
 import { edited } from './edited.js';
 import { afterDelete, keptFor } from './scan.js';
@@ -91,7 +91,6 @@ export function sendMessage(queue, given = null) {
 }
 
 const total = (queue) => queue.visible + queue.inFlight + queue.delayed;
-export const confirmed = (name) => html`<p><label>Type <b>${name}</b> to continue <input name="confirm" autofocus autocomplete="off" spellcheck="false"></label></p>`;
 
 export const isLog = (attributes) => attributes.ChasquiRetention === 'log';
 
@@ -155,7 +154,6 @@ const largest = 'MaximumMessageSize';
 export function editQueue(view, queue) {
   const policy = queue.attributes.RedrivePolicy ? JSON.parse(queue.attributes.RedrivePolicy) : {};
   const before = policy.deadLetterTargetArn?.split(':').pop() ?? '';
-  const shortening = shorteningGuard(queue);
   openForm({
     title: `Settings of ${queue.name}`, submit: 'Save',
     fields: () => html`<p class="soft">Enter durations such as 30s, 5m, 12h or 4d.</p>${each(settings, ([name]) => name, ([name, words]) => field(name, words, { value: span(queue.attributes[name]), required: true, hint: queue.limits && `At most ${span(queue.limits[name])}.` }))}
@@ -163,44 +161,19 @@ export function editQueue(view, queue) {
       ${queue.attributes.ChasquiReplication === 'leaderless' ? '' : field('keep', 'Keep deleted messages for', {
     value: span(keptFor(queue)), required: true, hint: 'You can replay them meanwhile. With 0s, a delete erases.' })}
       ${field('dead', 'Dead-letter queue', { value: before, hint: 'Leave it empty for none. It is created if it does not exist.' })}
-      ${field('receives', 'Maximum receives', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}${shortening.draw()}`,
+      ${field('receives', 'Maximum receives', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}`,
     async run(values) {
       const dead = values.dead.trim(), Attributes = Object.fromEntries([...settings.map(([name]) => [name, secondsIn(values[name])]), [largest, bytesIn(values[largest])]].filter(([name, value]) => value !== queue.attributes[name]));
       const keep = Number(secondsIn(values.keep ?? '0'));
       if (keep !== keptFor(queue)) Attributes.ChasquiKeepDeleted = String(keep);
       const relinks = dead !== before || (dead && Number(values.receives) !== Number(policy.maxReceiveCount));
       if (!relinks && !Object.keys(Attributes).length) return 'Nothing was changed.';
-      shortening.check(Number(Attributes.MessageRetentionPeriod) < Number(queue.attributes.MessageRetentionPeriod), values);
-      shortening.checkKept(keep, values);
       await withDeadLetterQueue(view, queue.account, queue.fifo, relinks ? dead : '', values.receives, (RedrivePolicy) => act('SetQueueAttributes',
         { QueueUrl: queue.url, Attributes: { ...Attributes, ...(relinks && { RedrivePolicy }) } }, relinks ? ifUnchanged(queue, 'RedrivePolicy') : queue))
         .catch(onConflict('the redrive policy'));
       return `Saved. All hosts have the new settings.${await retentionNote(queue, dead, secondsIn(values.MessageRetentionPeriod))}`;
     },
   });
-}
-
-// shorteningGuard makes a dialog ask for the name of the queue, as a purge does, before it shortens the retention of messages. The server
-// rejects that for a protected queue.
-function shorteningGuard(queue) {
-  const isProtected = queue.attributes.ChasquiDeletionProtection === 'true';
-  let asked = false;
-  const ask = (loss, { confirm }) => {
-    if (isProtected || confirm === queue.name) return;
-    asked = true;
-    throw new Error(`Not saved yet: ${loss} of ${queue.name}. Type its name to confirm.`);
-  };
-  return {
-    draw: () => (asked ? confirmed(queue.name) : ''),
-    check(shortens, values) {
-      const mayLose = total(queue) > 0 || isLog(queue.attributes);
-      if (shortens && mayLose) ask('a shorter retention permanently deletes the older messages', values);
-    },
-    // checkKept gets the new value of ChasquiKeepDeleted.
-    checkKept(seconds, values) {
-      if (seconds < keptFor(queue)) ask('this permanently erases deleted messages', values);
-    },
-  };
 }
 
 // retentionNote warns of a dead-letter queue that keeps messages for less time than its source, as far as the user may see it.
@@ -210,34 +183,22 @@ async function retentionNote({ account, fifo }, name, seconds) {
   return kept < seconds ? ` But ${name} keeps messages only for ${span(kept)} from their first send: older dead letters are lost.` : '';
 }
 
-const KEEP_TAG = 'chasqui:KeepDeleted';
-
 export function editTags(queue) {
   const tags = pairsEditor('tag', Object.entries(queue.tags).map(([name, value]) => ({ name, value })));
-  const shortening = shorteningGuard(queue);
   openForm({
-    title: `Tags of ${queue.name}`, submit: 'Save', fields: (draw) => html`${tags.draw(draw)}${shortening.draw()}`,
-    async run(values) {
+    title: `Tags of ${queue.name}`, submit: 'Save', fields: (draw) => tags.draw(draw),
+    async run() {
       const typed = new Map(tags.pairs().map(({ name, value }) => [name, value])), TagKeys = Object.keys(queue.tags).filter((key) => !typed.has(key));
       const Tags = Object.fromEntries([...typed].filter(([name, value]) => value !== queue.tags[name])); // the other tags may have newer values
-      shortening.check(shortensLog(queue.attributes, Tags, TagKeys), values);
-      shortening.checkKept(TagKeys.includes(KEEP_TAG) ? 0 : Number(Tags[KEEP_TAG]), values);
       if (Object.keys(Tags).length) await act('TagQueue', { QueueUrl: queue.url, Tags }, queue);
       if (TagKeys.length) {
         await act('UntagQueue', { QueueUrl: queue.url, TagKeys }, queue).catch((error) => {
-          throw Object.keys(Tags).length ? new Error(`The new tags were saved, but none was removed: ${error.message}`) : error;
+          throw Object.keys(Tags).length && !error.toType ? new Error(`The new tags were saved, but none was removed: ${error.message}`) : error;
         });
       }
       return 'Saved.';
     },
   });
-}
-
-// shortensLog reports whether a log keeps fewer messages after its tags, which can set attributes, have changed.
-function shortensLog(attributes, added, removed) {
-  const period = removed.includes('chasqui:RetentionPeriod') ? attributes.MessageRetentionPeriod : added['chasqui:RetentionPeriod'];
-  return isLog(attributes) && (Number(period) < Number(attributes.ChasquiRetentionPeriod || attributes.MessageRetentionPeriod)
-    || Number(added['chasqui:RetentionBytes']) < Number(attributes.ChasquiRetentionBytes || Infinity));
 }
 
 // originsOf returns whose messages a dead-letter queue may have: names of queues, and words about subscriptions.

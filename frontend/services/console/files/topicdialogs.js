@@ -1,9 +1,9 @@
 // What one can do with a topic, as dialogs.
 import { html } from './page/template.js';
 import { act, ifUnchanged, isConflict, load, onConflict } from './api.js';
-import { confirmed, createDeadLetterQueue, field, newID } from './queuedialogs.js';
+import { createDeadLetterQueue, field, newID } from './queuedialogs.js';
 import { attributesOf, pairsEditor } from './pairs.js';
-import { openForm } from './dialog.js';
+import { confirmed, openForm } from './dialog.js';
 
 // ask carries out an action of SNS, which takes its parameters as a form.
 const ask = (action, parameters, of) => act(action, new URLSearchParams(parameters).toString(), of);
