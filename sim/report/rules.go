@@ -99,6 +99,7 @@ var ruleWords = map[string]string{
 	"hosts-ready":         "After the faults end, every host must become ready again.",
 	"duties-move":         "A frontend that cannot push must hand its queues over to another frontend within a minute.",
 	"majority-serves":     "Frontends that reach a healthy majority must serve within 10 seconds, and keep serving.",
+	"moves-independent":   "Messages must move between available queues while the target of another move is unavailable.",
 	"leaders-settle": "The leader must be a host that reaches the others and whose disk keeps up, " +
 		"and leadership must not flap. A tiebreaker must hand over as soon as another machine can lead.",
 	"replicas-catch-up":  "After the faults end, every replica must catch up, even without load.",
@@ -120,7 +121,8 @@ var ruleWords = map[string]string{
 	"miscounted": "A bill must include all usage that clients saw succeed, " +
 		"and nothing that they cannot have caused.",
 	"backed-up-once": "After a restore, each message that was acknowledged before the backup began, and not " +
-		"deleted before it ended, must exist exactly once. Messages that were deleted before the backup must not exist.",
+		"deleted before it ended, must exist exactly once. Messages that were deleted before the backup must not exist. " +
+		"Each FIFO message group must keep its order.",
 	"backup-remains": "Once scheduled backups have left a restorable backup in their destination, that backup or a " +
 		"newer one must be restorable at every moment.",
 	"backups-resume": "After the faults end, the destination must get a new scheduled backup, " +

@@ -55,20 +55,30 @@ func Consumers(env Env, endpoint string, key *Key, queue string) (work Work, ok 
 	return work, ok
 }
 
-// Collect receives and deletes all messages of a queue, and returns their ids, each as often as it came. Nothing of
-// that is in the history. It returns false if the service did not answer, and may be called again.
-func Collect(env Env, endpoint string, key *Key, queue string) (ids []string, ok bool) {
+// Collected is what a queue has delivered.
+type Collected struct {
+	// Deleted has the ID of each message, as often as it was deleted.
+	Deleted []string
+	// Groups has the IDs of each message group, in the order of their first receives.
+	Groups map[string][]string
+}
+
+// Collect receives and deletes all messages of a queue. Nothing of that is in the history. It returns false if the
+// service did not answer, and may be called again.
+func Collect(env Env, endpoint string, key *Key, queue string) (got Collected, ok bool) {
 	a := newAsker(env, endpoint, key, queue)
 	defer a.close()
 	var made createAnswer
 	if !a.ask("GetQueueUrl", createRequest{QueueName: queue}, 0, &made) {
-		return nil, false
+		return got, false
 	}
+	got.Groups = map[string][]string{}
+	received := map[string]bool{}
 	hidden := collectHidden
 	for empties := 0; empties < emptyPolls; {
 		var answer receiveAnswer
 		request := receiveRequest{QueueURL: made.QueueURL, MaxNumberOfMessages: 10, WaitTimeSeconds: collectWait,
-			VisibilityTimeout: &hidden}
+			VisibilityTimeout: &hidden, MessageSystemAttributeNames: []string{"MessageGroupId"}}
 		if !a.ask("ReceiveMessage", request, seconds(collectWait), &answer) {
 			env.Sleep(seconds(collectHidden + 1)) // until what it may have brought is visible again
 			continue
@@ -76,12 +86,15 @@ func Collect(env Env, endpoint string, key *Key, queue string) (ids []string, ok
 		empties++
 		for i := range answer.Messages {
 			empties = 0
-			if m := &answer.Messages[i]; a.ask(
-				"DeleteMessage", handleRequest{QueueURL: made.QueueURL, ReceiptHandle: m.ReceiptHandle}, 0, nil,
-			) {
-				ids = append(ids, m.MessageID)
+			m := &answer.Messages[i]
+			if group := m.Attributes["MessageGroupId"]; !received[m.MessageID] {
+				received[m.MessageID] = true
+				got.Groups[group] = append(got.Groups[group], m.MessageID)
+			}
+			if a.ask("DeleteMessage", handleRequest{QueueURL: made.QueueURL, ReceiptHandle: m.ReceiptHandle}, 0, nil) {
+				got.Deleted = append(got.Deleted, m.MessageID)
 			}
 		}
 	}
-	return ids, true
+	return got, true
 }

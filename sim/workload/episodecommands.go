@@ -97,6 +97,7 @@ func (e *episode) typedRedrive() {
 	if !e.run.network.NeedsMover() {
 		return
 	}
+	e.selectedRedrive()
 	queues, subscribers := []string{"gone", "first", "second"}, []string{"third", "fourth"}
 	admit := policyOf(allowTopics([]string{topicARN(e.named(subscribers[0])), topicARN(e.named(subscribers[1]))}))
 	dead, urls, bodies := e.make("dead", "Policy", admit), map[string]string{}, map[string]string{}
@@ -149,4 +150,22 @@ func (e *episode) typedRedrive() {
 		return len(missing) <= count("ApproximateNumberOfMessagesNotVisible") ||
 			!clocksAgree && len(missing) <= count("ApproximateNumberOfMessages")
 	})
+}
+
+// selectedRedrive: a redrive that chooses only the second message of a FIFO group moves nothing.
+func (e *episode) selectedRedrive() {
+	defer func(suffix string) { e.suffix = suffix }(e.suffix)
+	e.suffix = fifoSuffix
+	from, to := e.make("passed"), e.make("chosen")
+	for _, step := range []string{"first", "second"} {
+		fields := sendFields{MessageBody: `{"step":"` + step + `","text":"` + e.body() + `"}`, MessageGroupID: "group",
+			MessageDeduplicationID: step}
+		if !e.do("SendMessage", sendRequest{QueueURL: from, sendFields: fields}, nil) {
+			return
+		}
+	}
+	e.typeMove("dlq", "redrive", e.named("passed"), "--where=step=second", "--to="+e.named("chosen"), "--detach")
+	if overtaking := e.take(to); len(overtaking) > 0 {
+		e.violation("a selected redrive has let %s overtake the first message of its group", overtaking)
+	}
 }

@@ -88,6 +88,31 @@ func (p *Probe) Consume(queue string) error {
 	return p.ask("DeleteMessage", handle, nil)
 }
 
+// Exhaust gives a queue a dead-letter queue, and a message that the next Poll turns into a dead letter.
+func (p *Probe) Exhaust(queue, dead string) error {
+	attributes := map[string]string{"RedrivePolicy": redrivePolicy(dead)}
+	request := map[string]any{"QueueUrl": pathOf(queue), "Attributes": attributes}
+	if err := p.ask("SetQueueAttributes", request, nil); err != nil {
+		return err
+	}
+	if _, err := p.SendBytes(queue, probeBytes); err != nil {
+		return err
+	}
+	found, err := p.Poll(queue)
+	if err == nil && !found {
+		return fmt.Errorf("ReceiveMessage returns nothing, although %s has a message", queue)
+	}
+	return err
+}
+
+// Poll receives a message without waiting and without hiding it, and reports whether there was one.
+func (p *Probe) Poll(queue string) (found bool, err error) {
+	var got receiveAnswer
+	request := receiveRequest{QueueURL: pathOf(queue), MaxNumberOfMessages: 1, VisibilityTimeout: new(0)}
+	err = p.ask("ReceiveMessage", request, &got)
+	return len(got.Messages) > 0, err
+}
+
 // UseCatalog changes the record of a queue, and reads from all shards of the catalog.
 func (p *Probe) UseCatalog(queue string) error {
 	tags := map[string]string{}

@@ -70,7 +70,8 @@ func (r *Run) HistoryWithLeaders() []linearizability.Operation {
 
 // RuleBackup says which messages a restored cluster must have. Take a message that was acknowledged before the backup
 // began. The cluster must have it, unless it was deleted before the backup ended. The cluster must not have a message
-// that was deleted before the backup began, and must not have any message twice.
+// that was deleted before the backup began, and must not have any message twice. Each message group of a FIFO
+// queue must keep its order.
 const RuleBackup = "backed-up-once"
 
 // Needs reports whether the caller of the run is interested in any of the rules. By default it is interested in all.

@@ -18,6 +18,7 @@ package kernel
 
 import (
 	"slices"
+	"time"
 
 	"chasqui/linearizability"
 	"chasqui/sim/outcome"
@@ -54,11 +55,31 @@ type Run struct {
 	// LogsMayFork says that an operator may have accepted the loss of Raft log entries, so a log may continue with
 	// different entries.
 	LogsMayFork bool
+	// BackingUp says that an operator's backup command is running.
+	BackingUp bool
+	// Sequences are the FIFO queues of workloads whose order a restore must keep.
+	Sequences []*Sequence
 
 	sought   []string        // the only rules that matter to the caller of New; see Needs
 	reported map[string]bool // the clients' findings that CheckResponses has handled
 	tasks    []*Task         // see AwaitTasks
 	lastTick int64           // the latest result of Tick
+}
+
+// Sequence describes a FIFO queue of a workload.
+type Sequence struct {
+	Queue string
+	// CreatedAt is when the queue was known to exist.
+	CreatedAt time.Duration
+	// Entered has the IDs of the messages in the order in which they enter the queue. A replay enters an ID again.
+	Entered []string
+}
+
+// NewSequence adds a queue that has just been created to r.Sequences.
+func (r *Run) NewSequence(queue string) *Sequence {
+	s := &Sequence{Queue: queue, CreatedAt: r.World.Now()}
+	r.Sequences = append(r.Sequences, s)
+	return s
 }
 
 // New returns a run of the scenario s, with a world that has no hosts yet. sought lists the only rules that matter to

@@ -88,12 +88,20 @@
 // raft's main loops, and sends nothing to a slot that gets no new queue. Its low load still causes snapshots in seeds
 // that take one every 15 or 40 entries.
 //
+// Moves (liveness/moves.go) takes the quorum from one slot. Another slot then has dead letters for that slot and for
+// itself, and the latter must arrive within 5 s. It follows the check of liveness if two slots have different hosts,
+// and does not run beside a release, with migrations, or on machines that have all roles.
+//
 // Pushes (liveness/pushes.go) checks that messages are pushed within a minute while faults persist and one frontend
 // cannot reach the application. It runs only in seeds that have an application and one version.
 //
 // Export (backup/export.go) runs "chasqui export" on copies of the data directories from one moment. The export must
 // have only intact messages that were sent, and all that were acknowledged and not deleted. At most one backend host's
 // directory is missing, and the exported messages are not sent again.
+//
+// Restored order (backup/order.go) checks the sequence of each FIFO group after a restore: in the queues of the history
+// that receive no moves, and in the queues to which the workloads "takes", "replays" and transit.go move or replay
+// messages. The latter moves messages during each backup. The order is not checked after --accept-loss.
 //
 // Scheduled backups (backup/schedule.go) checks after every change of a file that the shared destination has a
 // restorable backup, which never gets older. The destination hangs, fills up or is emptied, and the holder of the lease

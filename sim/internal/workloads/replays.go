@@ -44,10 +44,13 @@ func (w *replays) Start() {
 	w.Go(ruleKept, replaysName, func() {
 		defer func() { w.working = false }()
 		w.createQueue(w.from, map[string]string{"ChasquiKeepDeleted": "86400"})
+		w.trackOrder(w.from)
 		for first := true; first || !w.Healed; first = false {
 			sentBefore := len(w.messages)
 			w.sendRound()
-			w.waiting = append(w.waiting, w.messages[sentBefore:]...)
+			for _, m := range w.messages[sentBefore:] {
+				w.enter(m)
+			}
 			w.Operator.Sleep(time.Second) // the backlog may go to disk
 			w.consumeBatch()
 			w.removeSome()
@@ -55,6 +58,12 @@ func (w *replays) Start() {
 			w.checkWaiting()
 		}
 	})
+}
+
+// enter notes that a message has been sent or replayed.
+func (w *replays) enter(m *takenMessage) {
+	w.waiting = append(w.waiting, m)
+	w.order.Entered = append(w.order.Entered, m.id)
 }
 
 // noteDelete moves a message from waiting to kept. It ignores one whose send was not acknowledged.
@@ -164,7 +173,7 @@ func (w *replays) replay(kept []scannedMessage) {
 	for _, m := range w.messages {
 		if slices.ContainsFunc(chosen, func(c scannedMessage) bool { return c.ID == m.id }) {
 			w.replayed[m.id] = true
-			w.waiting = append(w.waiting, m)
+			w.enter(m)
 			w.kept = slices.DeleteFunc(w.kept, func(other *takenMessage) bool { return other == m })
 			w.Checked[ruleReplayed]++
 		}

@@ -29,6 +29,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 	)
 	// The named workloads come first: their checks then have the clients' key, and their finales a whole cluster.
 	return append(namedIn(b),
+		newTransit(b.Own()),
 		&checkers.Sends{Base: b.Own()},
 		&checkers.Canary{Base: b.Own()},
 		&backup.Export{Base: b.Own()},

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
+	"chasqui/sim/internal/kernel"
 )
 
 // The rules of the workload "takes".
@@ -42,7 +43,9 @@ type takes struct {
 	messages []*takenMessage
 	sent     int
 	// moved are the messages that have moved, in that order.
-	moved   []*takenMessage
+	moved []*takenMessage
+	// order is for the check of a restore. It describes the queue that messages are moved or replayed to.
+	order   *kernel.Sequence
 	working bool
 	// latest describes the latest response, for the report of a workload that does not end.
 	latest string
@@ -142,6 +145,15 @@ func (w *takes) createQueues() {
 	}
 	w.createQueue(w.from, attributes)
 	w.createQueue(w.to, map[string]string{})
+	w.trackOrder(w.to)
+}
+
+// trackOrder sets w.order. A restore must keep that order only if the queue is a FIFO queue.
+func (w *takes) trackOrder(queue string) {
+	w.order = &kernel.Sequence{}
+	if w.isFIFO() {
+		w.order = w.NewSequence(queue)
+	}
 }
 
 // createQueue creates a queue with one or two partitions, and with further attributes.
@@ -256,7 +268,7 @@ func (w *takes) scanWaiting() []scannedMessage {
 	return found
 }
 
-// takeSome deletes or moves about a third of the messages. It repeats the take until it knows each outcome.
+// takeSome deletes or moves about a third of the messages.
 func (w *takes) takeSome(found []scannedMessage) {
 	chosen := slices.DeleteFunc(found, func(scannedMessage) bool { return w.random.IntN(3) > 0 })
 	request := map[string]any{"action": "delete"}
@@ -267,15 +279,22 @@ func (w *takes) takeSome(found []scannedMessage) {
 	}
 	if changes {
 		request["change"] = map[string]any{"set": map[string]string{"name": "try", "value": "2"}}
+		for _, m := range chosen {
+			known := w.find(m.ID)
+			known.body = strings.Replace(known.body, `"try":1`, `"try":2`, 1)
+		}
 	}
+	w.take(request, chosen, fate)
+}
+
+// take records the fate of some messages, and repeats their take until it knows each outcome.
+func (w *takes) take(request map[string]any, chosen []scannedMessage, fate takenFate) {
 	for _, m := range chosen {
 		known := w.find(m.ID)
 		known.fate = fate
-		if changes {
-			known.body = strings.Replace(known.body, `"try":1`, `"try":2`, 1)
-		}
 		if fate == moved {
 			w.moved = append(w.moved, known)
+			w.order.Entered = append(w.order.Entered, known.id)
 		}
 	}
 

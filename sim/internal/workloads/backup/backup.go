@@ -3,6 +3,8 @@
 package backup
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -95,7 +97,9 @@ func (w *Backups) Start() {
 			}
 			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
 				keyed: w.Key == nil || w.Key() != nil}
+			w.BackingUp = true
 			end := run(env, random, []string{"backup", next.name}, backupPatience)
+			w.BackingUp = false
 			w.Clients.SetOutage(false)
 			if end.Exited && (end.Code == cluster.ExitStopped || end.Code == cluster.ExitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
@@ -134,17 +138,31 @@ func (w *Backups) runLossy(env workload.Env, random *rand.Rand, command []string
 }
 
 // chooseBackup returns the backup to restore. A run has time for one restore, so it takes the backup with the most
-// messages of the network to judge, and the most migrations. The latest backup wins a tie.
+// messages of the network to judge, the most migrations, and the most unfinished moves. The latest backup wins a tie.
 func (w *Backups) chooseBackup() *savedBackup {
 	chosen, most := &w.backups[len(w.backups)-1], -1
 	for i := range w.backups {
 		b := &w.backups[i]
 		count := (1 + w.Clients.UnderWay(time.Duration(b.began), time.Duration(b.ended))) * (1 + w.migrationsDuring(b))
+		count *= 1 + movesWeight*w.partitionsWithMoves(b)
 		if b.signed && b.keyed && count >= most {
 			chosen, most = b, count
 		}
 	}
 	return chosen
+}
+
+// movesWeight lets unfinished moves outweigh the other measures of chooseBackup, because few backups have any.
+const movesWeight = 10
+
+// partitionsWithMoves counts the partitions that a backup has captured in the middle of a series of moves.
+func (w *Backups) partitionsWithMoves(b *savedBackup) int {
+	text, err := w.Cluster.BackupOperator().Member.Files.Get(b.name + "/manifest.json")
+	var manifest struct{ Arrived []struct{} }
+	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
+		w.World.Fail(fmt.Errorf("read the manifest of %s: %w", b.name, err))
+	}
+	return len(manifest.Arrived)
 }
 
 // Signed reports whether the restored backup is signed, so that the new cluster could take over.

@@ -12,6 +12,7 @@ import (
 	"chasqui/linearizability"
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
+	"chasqui/sim/internal/kernel"
 	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
 )
@@ -167,7 +168,7 @@ func (w *Export) compare(e *export) {
 			found[m.ID]++
 			token, intact := workload.TokenOf(m.Body)
 			if op := sends[token]; !intact || op == nil || op.Group != m.Group ||
-				op.Queue != q.Queue && !w.receivesMoves(q.Queue) {
+				op.Queue != q.Queue && !receivesMoves(w.Run, q.Queue) {
 				wrong("%s has message %s of group %q with the body %.60q, which was not sent", q.Queue, m.ID, m.Group, m.Body)
 			}
 		}
@@ -202,8 +203,8 @@ func (w *Export) exportKeeps(queue string) bool {
 }
 
 // receivesMoves reports whether messages may come to a queue of the history from another queue.
-func (w *Export) receivesMoves(queue string) bool {
-	for _, other := range w.Scenario.Workload.Described() {
+func receivesMoves(r *kernel.Run, queue string) bool {
+	for _, other := range r.Scenario.Workload.Described() {
 		if other.DeadLetter == queue || slices.Contains(other.MovesTo, queue) {
 			return true
 		}

@@ -228,8 +228,8 @@ func (w *Backups) damageBackup(random *rand.Rand) (repair func()) {
 	return func() { w.Cluster.Put(files, name, map[string][]byte{name: good}) }
 }
 
-// collect counts the messages that come from the queues of the history, by their ids. The backup may have a queue
-// as it was during a pause.
+// collect counts the messages that come from the queues of the history, by their ids, and checks the order of FIFO
+// queues. The backup may have a queue as it was during a pause.
 func (w *Backups) collect(signs *workload.Key) map[string]int {
 	found, names := map[string]int{}, []string(nil)
 	for i := range w.Scenario.Workload.Queues {
@@ -249,13 +249,24 @@ func (w *Backups) collect(signs *workload.Key) map[string]int {
 			_, err := workload.Call(w.Operator, "resume/"+name, cluster.Endpoint, signs, "SetQueueAttributes", resume, 0)
 			paused = err != nil
 		}
-		for done := false; !done; {
-			var ids []string
-			ids, done = workload.Collect(w.Operator, cluster.Endpoint, signs, name)
-			for _, id := range ids {
-				found[id]++
-			}
+		got := w.collectQueue(signs, name)
+		for _, id := range got.Deleted {
+			found[id]++
+		}
+		w.checkSendOrder(name, got.Groups)
+	}
+	for _, s := range w.Sequences {
+		if int64(s.CreatedAt) < w.backup.began {
+			w.checkSequence(s, w.collectQueue(signs, s.Queue).Groups)
 		}
 	}
 	return found
+}
+
+func (w *Backups) collectQueue(signs *workload.Key, name string) workload.Collected {
+	for {
+		if got, ok := workload.Collect(w.Operator, cluster.Endpoint, signs, name); ok {
+			return got
+		}
+	}
 }

@@ -26,7 +26,7 @@ import (
 //	-------------|------------------|--- servesWithin ---|------ staysFor ------|------------------>
 //
 // probes.go has the clients, groups.go looks at replicas and leaders, and core.go says what the
-// staying faults leave to demand.
+// staying faults leave to demand. Afterwards moves.go takes the majority from one slot, and judges the others.
 
 const (
 	// servesWithin is the time that DESIGN.md promises.
@@ -78,6 +78,9 @@ func (l *Liveness) run() {
 	}
 	if l.Scenario.Relapse != nil && len(l.Result.Violations) == 0 {
 		l.relapse(l.Scenario.Relapse)
+	}
+	if len(l.Result.Violations) == 0 {
+		l.stallAMove()
 	}
 }
 
