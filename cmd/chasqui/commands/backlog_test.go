@@ -156,8 +156,14 @@ func TestAFilteredRedriveLeavesTheOtherMessagesAsTheyAre(t *testing.T) {
 				}
 			}
 			redrive := "dlq redrive " + dead + " --where currency=CHF --set currency=EUR --detach "
+			if suffix != "" { // the first order is in CHF, and the second is not
+				require.Contains(d, d.Rejects(cli.ExitIncomplete, redrive), "59 messages left in dead.fifo to keep the order")
+				redrive += "--yes "
+			} else {
+				require.Equal(d, "moved 1 to "+queue, d.Run(redrive+"-n 1"))
+			}
 			require.Equal(d, "moved 7 to "+queue, d.Run(redrive+"-n 7"))
-			require.Equal(d, "moved 53 to "+queue, d.Run(redrive+"--rate 100"))
+			require.Equal(d, "moved 52 to "+queue, d.Run(redrive+"--rate 100"))
 			require.Equal(d, moved, awaitMessages(d, queue, 60, func() {}))
 			require.Equal(d, stay, messagesOf(d, "msg peek -n 1000 "+dead))
 		}
