@@ -62,6 +62,7 @@ func TestInABrowser(t *testing.T) {
 		{"a user with few rights", userWithFewRights}, {"a read-only login has no buttons that fail", readOnlyLogin},
 		{"a long search is stopped", longSearchIsStopped}, {"a message is followed", messageIsFollowed},
 		{"all dead letters get another value", allDeadLettersGetAnotherValue},
+		{"a dead letter overtakes its group only with consent", overtakingNeedsConsent},
 		{"a redrive says what it has moved", redriveIsCounted},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
@@ -477,6 +478,26 @@ func allDeadLettersGetAnotherValue(p *tab) {
 	p.do("document.querySelector('dialog .main').click()")
 	p.until(hasText + "('693 messages sent back. 1 message stays here: gone does not exist. 6 messages stay here: an " +
 		"earlier message of its group')")
+}
+
+func overtakingNeedsConsent(p *tab) {
+	dead := p.fake.queues["orders-dead"]
+	dead.record.FIFO = true
+	for i := range dead.messages {
+		dead.messages[i].Group, dead.messages[i].SourceARN = "g", p.fake.arn("orders")
+	}
+	p.open("queues/000000000000/orders-dead/"+fourth, hasText+"('SenderId')")
+	p.click("Edit and send back…")
+	p.until("document.querySelector('dialog [name=overtake]')")
+	p.do("document.querySelector('dialog .main').click()")
+	p.until(hasText + "('1 message stays here: it would overtake an earlier message of its group')")
+	p.do("document.querySelector('dialog textarea').value = 'mended'; document.querySelector('dialog .main').click()")
+	p.until(hasText + "('Not done: it would overtake')")
+	p.fake.mu.Lock()
+	require.Empty(p, p.fake.actions)
+	p.fake.mu.Unlock()
+	p.do("document.querySelector('dialog [name=overtake]').click(); document.querySelector('dialog .main').click()")
+	p.until(hasText + "('1 message sent back')")
 }
 
 func messagesStayText(p *tab) {

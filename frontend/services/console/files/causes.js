@@ -4,6 +4,7 @@ import { count, many, moment } from './words.js';
 import { load } from './api.js';
 import { originsOf, redrive } from './queuedialogs.js';
 import { scan, gaps } from './scan.js';
+import { overtakeField } from './order.js';
 import { openForm } from './dialog.js';
 import { total, running, stageOf, progress, isQueue, targetField, wayBack, summary, sendBack, remove, TRACKED_MAX } from './deadletters.js';
 import { getsDeadLetters, mayRedrive, mayRemove } from './permissions.js';
@@ -159,13 +160,13 @@ async function change(queue, trait, { common: { dead }, more }, done) {
     stops: true,
     fields: () => html`<p>${count(trait.dead)} of ${more ? 'the latest ' : ''}${many(dead, 'message')} have ${told(trait)}.</p>
       <p><label>New value <input name="value" required autofocus .value=${latest} spellcheck="false" autocomplete="off"></label></p>
-      ${targetField(origins)}
+      ${targetField(origins)}${overtakeField(queue)}
       <fieldset><legend>How many</legend><label><input type="radio" name="most" value="one" checked> One, to see whether a consumer processes it</label>
         <label><input type="radio" name="most" value="all"> All${more ? ', also the older ones' : ''}</label></fieldset>`,
-    async run({ value, to, most }, report) {
+    async run({ value, to, most, overtake }, report) {
       latest = value;
       const where = { name: trait.name, value: trait.value, missing: trait.missing }, one = most === 'one';
-      const way = wayBack(queue, to.trim(), { state: 'visible', change: { where, set: { name: trait.name, value } } });
+      const way = wayBack(queue, to.trim(), overtake, { state: 'visible', change: { where, set: { name: trait.name, value } } });
       const sent = Object.assign(way.sent, { change: `${called(trait.name)}: ${value}` });
       const terms = { field: trait.name, value: trait.value, ...(trait.missing && { missing: 1 }), brief: 1, ...(one ? { most: 1, state: 'visible' } : { most: 1000 }) };
       const seen = { read: 0, locked: 0, incomplete: false };

@@ -5,6 +5,7 @@ import { load, act } from './api.js';
 import { afterDelete, taker, takeOne } from './scan.js';
 import { redrive, cancelRedrive, copyOf, field, isLog, originsOf } from './queuedialogs.js';
 import { edited } from './edited.js';
+import { groupOrder, overtakeField, OVERTAKES } from './order.js';
 import { openForm } from './dialog.js';
 import { ofAccount } from './activity.js';
 import { may, mayRedrive } from './permissions.js';
@@ -52,9 +53,11 @@ const originOf = (message, origins) => message.source || (origins.length === 1 ?
 export const targetField = (origins, value = '') => field('to', 'To', { value, hint: `Dead letters from ${origins.join(', ')}. Leave empty to return each message to its source queue.` });
 
 // wayBack moves messages to the queue named to, or without a name each to its origin. more is added to the request of the take. sent says
-// what has moved. It has the IDs in the first destination only, which a page can follow if that is a queue.
-export function wayBack(queue, to, more = {}) {
-  const way = taker(queue, { action: 'move', to, ...more }), sent = { to: '', others: false, count: 0, ids: [], since: 0 };
+// what has moved. It has the IDs in the first destination only, which a page can follow if that is a queue. overtake is the value of overtakeField.
+export function wayBack(queue, to, overtake, more = {}) {
+  const request = { action: 'move', to, ...more };
+  const way = taker(queue, request), sent = { to: '', others: false, count: 0, ids: [], since: 0 };
+  const keepsOrder = orderOf(queue, request, overtake);
   const note = (message, outcome) => {
     if (!sent.count++) Object.assign(sent, { to: outcome.to, at: Date.now() });
     if (outcome.to !== sent.to) sent.others = true;
@@ -63,8 +66,19 @@ export function wayBack(queue, to, more = {}) {
       sent.since = Math.max(sent.since, message.arrived + 1); // a message keeps its ID, and its history has its first failure too
     }
   };
-  return { ...way, sent, move: (messages, goOn) => way.take(messages, goOn, note) };
+  const move = async (messages, goOn) => {
+    const inOrder = [];
+    for (const m of messages) {
+      if (await keepsOrder(m)) inOrder.push(m);
+      else way.refuse(OVERTAKES);
+    }
+    await way.take(inOrder, goOn, note);
+  };
+  return { ...way, sent, move };
 }
+
+// orderOf is groupOrder for any queue.
+const orderOf = (queue, request, overtake) => (queue.fifo && !overtake ? groupOrder(queue, request) : () => true);
 
 // TRACKED_MAX is how many of the messages that were sent back a page follows.
 export const TRACKED_MAX = 20;
@@ -85,16 +99,17 @@ export async function sendBack(queue, messages, done) {
   let left = messages; // for another try
   openForm({
     title: `Send back ${many(messages.length, 'message')}`, submit: 'Send back', wide: editable,
-    fields: () => html`${targetField(whose, whose.length === 1 && isQueue(whose[0]) ? whose[0] : '')}
+    fields: () => html`${targetField(whose, whose.length === 1 && isQueue(whose[0]) ? whose[0] : '')}${overtakeField(queue)}
       ${editable ? html`<p><label>Message <textarea name="body" rows="9" spellcheck="false" .value=${whole.body}></textarea></label></p>
         <p class="soft">If you edit it, it is sent as a new message, then deleted here. If that is interrupted, it may end up in both queues.</p>` : ''}`,
     stops: true,
-    async run({ to, body }, report) {
+    async run({ to, body, overtake }, report) {
       if (editable && (copy.id || edited(whole.body, body) !== whole.body)) {
+        if (!copy.id && !await orderOf(queue, { to: to.trim() }, overtake)(messages[0])) throw new Error(`Not done: ${OVERTAKES}.`);
         done(await sendEdited(queue, { ...whole, body: edited(whole.body, body) }, to.trim() || whose[0], copy));
         return '1 message sent back.';
       }
-      const way = wayBack(queue, to.trim()), asked = left;
+      const way = wayBack(queue, to.trim(), overtake), asked = left;
       try {
         await way.move(asked, () => report(`${way.sent.count} of ${asked.length}`));
       } catch (error) {

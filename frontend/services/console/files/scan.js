@@ -28,10 +28,12 @@ export const gaps = ({ locked, incomplete }) => [
   incomplete ? 'Messages may be missing, because no reachable host can read them.' : '',
 ].filter(Boolean).join(' ');
 
+// sequenceOf is peek.Take.SequenceOf: messages that return to different queues have no order.
+export const sequenceOf = (m, request) => JSON.stringify([m.group, request.to ? '' : m.source]);
+
 // taker deletes or moves messages of a queue as a request says, and counts the outcomes.
 export function taker(queue, request) {
   const stopped = new Set(), reasons = new Map();
-  const sequenceOf = (m) => JSON.stringify([m.group, request.to ? '' : m.source]); // messages that return to different queues have no order
   const refuse = (reason) => reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   const counts = { done: 0, gone: 0, skipped: 0 }, taken = new WeakSet();
   // takeSome returns the messages that the server has postponed.
@@ -45,7 +47,7 @@ export function taker(queue, request) {
         done(messages[i], outcome);
       } else if (outcome.status === 'refused') {
         refuse(outcome.reason);
-        if (queue.fifo && request.action === 'move') stopped.add(sequenceOf(messages[i])); // the next take would not know
+        if (queue.fifo && request.action === 'move') stopped.add(sequenceOf(messages[i], request)); // the next take would not know
       }
     });
     const withStatus = (status) => outcomes.filter((outcome) => outcome.status === status);
@@ -57,12 +59,14 @@ export function taker(queue, request) {
   return {
     counts,
     taken,
+    // refuse counts a message that stays for a reason.
+    refuse,
     // take takes messages, which must be listed oldest first. It stops early if goOn returns false. done gets each message
     // that it has taken, with its outcome.
     async take(messages, goOn, done = () => {}) {
       while (goOn()) {
-        for (const m of messages) if (stopped.has(sequenceOf(m))) refuse('an earlier message of its group cannot move');
-        messages = messages.filter((m) => !stopped.has(sequenceOf(m)));
+        for (const m of messages) if (stopped.has(sequenceOf(m, request))) refuse('an earlier message of its group cannot move');
+        messages = messages.filter((m) => !stopped.has(sequenceOf(m, request)));
         if (messages.length) messages = [...await takeSome(messages.slice(0, TAKE_MAX), done), ...messages.slice(TAKE_MAX)];
         if (!messages.length) return;
       }
