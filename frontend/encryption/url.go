@@ -50,8 +50,8 @@ func (d *DataKeys) DecryptURL(ctx context.Context, record *catalog.Queue, stored
 		"chasqui queue set %[2]s -a ChasquiPushUrl=URL", shown, owner, record.Account)
 	if topic, _ := catalog.ParseTopicRecord(record.Name); topic != "" {
 		owner = topic
-		text = fmt.Sprintf("the URL of subscriber %s of topic %s of account %s is lost: "+
-			"chasqui topic subscribe %[2]s URL, and unsubscribe the old one", shown, owner, record.Account)
+		text = fmt.Sprintf("the URL of a subscriber of topic %[2]s of account %[3]s is lost: "+
+			"chasqui topic unsubscribe %[2]s '%[1]s', and subscribe it again", shown, owner, record.Account)
 	}
 	d.host.Problems.Note(health.SecretLost, record.Account+"/"+owner, text)
 	return "", lostError(text)

@@ -3,6 +3,8 @@
 package commands_test
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -61,6 +63,19 @@ func TestOnlyAKeyThatMaySetAURLReadsItsToken(t *testing.T) {
 		d.Run("queue apply q.yaml --check")
 		d.Run("queue create alarms -a ChasquiPushUrl=http://127.0.0.9:80/hook/TOKEN1?key=TOKEN2")
 		require.Contains(d, d.Said("queue set alarms -a ChasquiPushUrl=http://127.0.0.9:80/****"), "complete URL")
+
+		var exported bytes.Buffer
+		require.NoError(d, d.Execute(d.Context(), "queue export", &exported, io.Discard))
+		require.NotRegexp(d, "TOKEN|sealed", exported.String())
+		d.Write("exported.yaml", exported.String())
+		d.Run("queue apply exported.yaml --check")
+		d.Run("queue apply exported.yaml --prune")
+		d.Run("queue apply q.yaml --check")
+		require.Equal(d, 6, strings.Count(d.Run("queue export --with-tokens"), "TOKEN"))
+		d.Write("elsewhere.yaml", strings.ReplaceAll(exported.String(), "alarms", "copy"))
+		require.Contains(d, d.Rejects(1, "queue apply elsewhere.yaml"), "Write the complete URL")
+		d.Write("elsewhere.yaml", strings.ReplaceAll(exported.String(), "news", "copy"))
+		require.Contains(d, d.Rejects(1, "queue apply elsewhere.yaml"), "Write the complete URL")
 
 		d.Stop("dev")
 		d.Run("export dev/backend-1 salvaged --catalog dev/metadata-1 --keyring dev/keyring")

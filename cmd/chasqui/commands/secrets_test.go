@@ -102,7 +102,7 @@ var allSecrets = []secretRow{
 	{name: "push secret", origins: []string{"PushSecret", "service.go prepareAttributes",
 		"secret.go EncryptQueueSecret"},
 		make: func(k *keeping) {
-			k.run("queue create pushed -a ChasquiPushUrl=" + k.url + "/app -a ChasquiPushSecret=" + pushSecret)
+			k.run("queue create pushed -a ChasquiPushUrl=" + k.url + " -a ChasquiPushSecret=" + pushSecret)
 		},
 		works: func(k *keeping) error { return k.leaves("pushed", "v1,") },
 		named: `chasqui (queue set pushed .*)`, replace: replaceWith(pushSecret)},
@@ -119,7 +119,7 @@ var allSecrets = []secretRow{
 		},
 		works: func(k *keeping) error { return k.hears(k.heardSoFar(), "ReceiveMessage", "AKIAELSEWHERE") },
 		named: `chasqui (queue set fed .*)`, replace: replaceWith(keyElsewhere)},
-	{name: "password of a subscriber", origins: []string{"password.go loginSettings"},
+	{name: "password of a subscriber", origins: []string{"secrets.go loginSettings"},
 		make: func(k *keeping) {
 			k.run("topic create guarded", "topic subscribe guarded "+k.subscriber)
 			require.NoError(k.t, soon(k.confirmed.Load))
@@ -129,6 +129,23 @@ var allSecrets = []secretRow{
 		},
 		named:   `chasqui (topic subscribe guarded) URL`,
 		replace: func(k *keeping, step string) { k.run(step + " " + k.subscriber) }},
+	{name: "token of a push", origins: []string{"url.go EncryptURL", "setting_pushurl.go encryptPushURL",
+		"secrets.go sealURL"},
+		make:    func(k *keeping) { k.run("queue create tokened -a ChasquiPushUrl=" + k.url + "/token") },
+		works:   func(k *keeping) error { return k.leaves("tokened", "") },
+		named:   `chasqui (queue set tokened -a ChasquiPushUrl=)URL`,
+		replace: func(k *keeping, step string) { k.run(step + k.url + "/token") }},
+	{name: "token of a subscriber", origins: []string{"secrets.go storedEndpoint"},
+		make: func(k *keeping) {
+			k.run("topic create tokens")
+			k.subscribeWithToken()
+		},
+		works: func(k *keeping) error { return k.hears(0, k.send("topic publish tokens"), "") },
+		named: `chasqui (topic unsubscribe tokens '.*'), and`,
+		replace: func(k *keeping, step string) {
+			k.run(step + " --yes")
+			k.subscribeWithToken()
+		}},
 	webhookOf("queue"), webhookOf("topic"),
 }
 
@@ -350,7 +367,13 @@ func (k *keeping) startSubscriber() {
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	require.NoError(k.t, os.WriteFile(trusted, certificate, 0o600))
 	k.t.Setenv("SSL_CERT_FILE", trusted)
-	k.subscriber = "https://ann:hunter2@" + server.Listener.Addr().String() + "/hook"
+	k.subscriber = "https://ann:hunter2@" + server.Listener.Addr().String()
+}
+
+func (k *keeping) subscribeWithToken() {
+	k.confirmed.Store(false)
+	k.run("topic subscribe tokens " + strings.Replace(k.subscriber, "ann:hunter2@", "", 1) + "/token")
+	require.NoError(k.t, soon(k.confirmed.Load))
 }
 
 func (k *keeping) setVersions(version, earlier string) {

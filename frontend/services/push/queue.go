@@ -143,10 +143,10 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	if q.duty.state().standsBy {
 		return nil
 	}
-	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
+	if _, err := q.urlOf(ctx, record); err != nil {
 		return err
 	}
-	if _, err := q.urlOf(ctx, record); err != nil {
+	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
 		return err
 	}
 	rate := 0

@@ -161,11 +161,14 @@ func trustPolicy(account, issuer string, subjects []string) ([]byte, error) {
 // never refused.
 func prepareTrust(ctx context.Context, g *cli.Global, admin *access.Admin, role *catalog.Identity,
 	stored string) (string, error) {
+	trust := role.Trust.Policy
+	if trust == "" {
+		return "", nil // the catalog says that there must be one
+	}
 	all, err := allIdentities(ctx, admin)
 	if err != nil {
 		return "", err
 	}
-	trust := role.Trust.Policy
 	if err := checkPolicy(g, policy.OfRole, trust, stored, identitySetOf(all).accountsFor(role.Account)); err != nil {
 		return "", err
 	}

@@ -247,6 +247,9 @@ type applyMode struct {
 func prepare(ctx context.Context, s *access.Service, file *queuefile.File, mode applyMode) (p *plan, err error) {
 	c := s.Connect(0)
 	file = &queuefile.File{Queues: slices.Clone(file.Queues), Topics: queuefile.JoinTopics(file.Topics)}
+	if err := revealURLs(ctx, c, file); err != nil {
+		return nil, err
+	}
 	file.MarkDeadLetterQueues()
 	p = &plan{connection: c, file: file}
 	p.queues, err = compareWithGrants(ctx, c, file.Queues, file.Topics)

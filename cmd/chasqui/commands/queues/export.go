@@ -14,8 +14,9 @@ import (
 )
 
 type exportCommand struct {
-	Prefix string `arg:"" optional:"" help:"Name prefix. The dead-letter queues of these queues are exported too."`
-	Users  bool   `help:"Also export the users and roles with their policies, but never access keys. Needs the metadata hosts."`
+	Prefix     string `arg:"" optional:"" help:"Name prefix. The dead-letter queues of these queues are exported too."`
+	Users      bool   `help:"Also export the users and roles with their policies, but never access keys. Needs the metadata hosts."`
+	WithTokens bool   `help:"Export the complete URLs of pushes and subscribers, whose paths and queries may have tokens."`
 
 	cli.ClusterFlags `embed:""`
 }
@@ -27,7 +28,8 @@ messages. The command works with any SQS-compatible service, and warns about any
 8 means that the service denied access to some of the data.
 
 Attributes with default values are omitted. In policies, the account of the queues is replaced by ${AWS::AccountId},
-which "chasqui queue apply" expands to the new account.
+which "chasqui queue apply" expands to the new account. The paths and queries of URLs are replaced by ****, for which
+"chasqui queue apply" keeps the URL that the service has.
 
 Examples:
 
@@ -46,6 +48,8 @@ func (c *exportCommand) Run(g *cli.Global, selected *kong.Context, q *Command) e
 	defer release()
 	e, err := readQueues(ctx, g, q.Connect(0), c.Prefix)
 	if err == nil {
+		e.hidesURLs = !c.WithTokens
+		e.hidePushURLs()
 		err = e.exportTopics(ctx, c.Prefix)
 	}
 	var identities []queuefile.Identity

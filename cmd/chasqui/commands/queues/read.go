@@ -28,6 +28,8 @@ type queueExport struct {
 	exported       []queuefile.Queue
 	exportedTopics []queuefile.Topic
 	warnings       map[string][]string // with the names of the queues that each is about
+	// hidesURLs says that the export must have no tokens (tokens.go).
+	hidesURLs bool
 	// refused is the last error by which the service refused to show a queue or its tags, nil if there was none.
 	refused error
 }

@@ -332,6 +332,7 @@ func (e *queueExport) exportTopics(ctx context.Context, prefix string) error {
 		for i := range present.Subscriptions {
 			topic.Subscriptions = append(topic.Subscriptions, present.Subscriptions[i].Declared(access.AccountInARN(arn)))
 		}
+		e.hideSubscribers(&topic, present.Subscriptions)
 		e.exportedTopics = append(e.exportedTopics, topic)
 	}
 	return nil
