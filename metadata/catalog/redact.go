@@ -45,8 +45,12 @@ func IsRedactedURL(address string) bool {
 	return err == nil && u.Path == redactedPath
 }
 
+// hiddenLogin matches the user of a subscriber whose password is stored apart from its URL.
+var hiddenLogin = regexp.MustCompile(`://[^/?#@]*:\*{4}@`)
+
 // MayHaveToken reports whether a URL is complete, and has more than RedactURL shows.
 func MayHaveToken(address string) bool {
+	address = hiddenLogin.ReplaceAllString(address, "://")
 	return RedactURL(address) != address && !IsRedactedURL(address)
 }
 
