@@ -9,7 +9,7 @@ import (
 var (
 	// principalsInJSON finds principals in compact JSON, and rootPrincipal those that the number of an account names too.
 	principalsInJSON = regexp.MustCompile(`"AWS":(\[[^\]]*\]|"[^"]*")`)
-	rootPrincipal = regexp.MustCompile(`arn:aws:iam::(\d{12}):root`)
+	rootPrincipal    = regexp.MustCompile(`arn:aws:iam::(\d{12}):root`)
 )
 
 // NormalizedParts returns the statements of a policy, and the rest of it, as compact JSON in a fixed order. A service

@@ -91,7 +91,7 @@ func TestADeadLetterQueueKeepsItsMessages(t *testing.T) {
 			require.NotContains(d, d.Run(command), "warning")
 			require.Regexp(d, "MessageRetentionPeriod +1209600", d.Run(fmt.Sprint("queue show dead-", i)))
 		}
-		require.Contains(d, d.Run("queue set dead-3 MessageRetentionPeriod=1m"), "warning: q keeps messages for 14d")
+		require.Contains(d, d.Run("queue set dead-3 MessageRetentionPeriod=1m -y"), "warning: q keeps messages for 14d")
 		for _, command := range []string{"queue set q --max-receives 3", "queue apply q.yaml"} {
 			require.Contains(d, d.Run(command),
 				"warning: q keeps messages for 14d, but its dead-letter queue keeps them only for 1m")
@@ -102,7 +102,7 @@ func TestADeadLetterQueueKeepsItsMessages(t *testing.T) {
 		d.Advice = d.Said(remove)
 		d.Says("would expire on arrival")
 		d.Follow("queue set .*", "")
-		d.Run("queue delete dead-3")
+		d.Run("queue delete dead-3 --yes")
 		require.Contains(d, d.Said(remove), "dead-3 does not exist")
 		d.Run("queue restore dead-3")
 		d.Run(remove)

@@ -110,10 +110,10 @@ func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
 		require.NotContains(t, printed, "error")
 		requireBodies(t, "billing", published...)
 		printed, published = stepped(command, false)
-		require.Equal(t, 2, strings.Count(printed, "nothing to change"), printed)
+		require.Regexp(t, `(?s)queues: nothing to change.*topics: (nothing to change|1 as declared;)`, printed)
 		require.Empty(t, published, "the second apply has written something")
 	}
-	drill.MustRun(t, "queue set dead Policy=")
+	drill.MustRun(t, "queue set dead Policy= --yes")
 	require.Contains(t,
 		drill.MustRun(t, "queue apply "+drill.WriteConfig(t, "topics: {orders: {subscriptions: {"+first+"}}}")),
 		"changed")

@@ -181,7 +181,8 @@ func TestApplyOfTagsAloneKeepsOnlyDeclaredSubscriptions(t *testing.T) {
 			}
 			require.NotRegexp(d, "Policy|warning", d.Run(apply("floor: first", "")))
 			for team, advice := range map[string]string{"bank": "declare the subscription", "none": "change the tags"} {
-				for _, flags := range []string{" --dry-run", ""} {
+				asks(d, apply("team: "+team, ""), "topic "+name+" could no longer deliver")
+				for _, flags := range []string{" --dry-run", " --yes"} {
 					said := d.Run(apply("team: "+team, "") + flags)
 					require.Regexp(d, "warning: .* topic "+name+" can no longer deliver .* To allow delivery, "+advice, said)
 					require.NotContains(d, said, "Policy")
@@ -198,7 +199,7 @@ func TestApplyOfTagsAloneKeepsOnlyDeclaredSubscriptions(t *testing.T) {
 			require.Contains(d, d.Run(apply("team: bank", topics)), "still send")
 			require.True(d, delivers())
 
-			d.Run("queue set " + name + " 'Policy=" + policy + "'") // as after the warning
+			d.Run("queue set " + name + " 'Policy=" + policy + "' --yes") // as after the warning
 			require.False(d, delivers())
 			d.Run(apply("team: bank", topics))
 			require.True(d, delivers())

@@ -159,8 +159,12 @@ topics:
 		}
 		require.NotContains(d, status+printed+d.Logs.String(), "hunter2")
 
-		d.Write("stale.yaml", "queues: {fresh: }\ntopics: {news: {subscriptions: {fresh: {deadLetter: fresh-dead}}}}")
+		d.Write("ann.yaml", "users: {ann: {}}")
+		d.Run("queue apply ann.yaml --prune")
+		d.Write("stale.yaml", "queues: {fresh: , jobs: {tags: {team: blue}}}\n"+
+			"topics: {news: {subscriptions: {fresh: {deadLetter: fresh-dead}}}}")
 		d.StartAndRead("dev", d.Lines["dev"])
+		require.Contains(d, d.Run("queue show jobs"), "blue", "no policy reads tags any more")
 		d.Run("topic publish news hello")
 		require.Contains(d, d.Run("msg receive fresh --wait 10s"), "hello", "a new subscriber is still created")
 	})
@@ -180,6 +184,22 @@ func TestQueueDeleteAsksIfMessagesWouldBeLost(t *testing.T) {
 		asks(d, "queue delete mail --admin --final", "the messages of topic news")
 		runAll(d, "queue delete empty --admin --final", "queue delete orders", "queue delete jobs", "queue delete dead",
 			"queue delete refused --yes")
+	})
+}
+
+func TestTheRemovalOfASubscriptionAsksAboutItsFailedDeliveries(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startQuietDev(d, "")
+		runAll(d, "queue create small MaximumMessageSize=1024", "topic create news", "topic subscribe news small",
+			"topic subscribe news orders", "topic publish news "+strings.Repeat("x", 2000))
+		time.Sleep(10 * time.Second)
+		d.Write("prune.yaml", "topics: {news: {subscriptions: [orders]}}")
+		for _, command := range []string{
+			"topic delete news", "topic unsubscribe news small", "queue apply prune.yaml --prune",
+		} {
+			asks(d, command+elsewhere, "erase the failed messages that topic news keeps")
+		}
+		d.Run("topic unsubscribe news orders")
 	})
 }
 

@@ -177,7 +177,10 @@ func (v *visitor) useQueues() {
 		"queue set mail DelaySeconds=1", "queue set other MessageRetentionPeriod=30m --yes")
 	v.use(page, "Change Tags", "", "Saved", "queue set mail --tag team=red")
 	const policy = `text: '{"Statement":{"Effect":"Allow","Principal":"*","Action":"sqs:GetQueueUrl","Resource":"*"}}'`
-	v.use(page, "Edit the policy…", policy, "Not saved", "topic subscribe paid mail")
+	v.do("openDialog('queues/%s/mail', 'Edit the policy…')", drill.Account)
+	drill.MustRun(v.T, "topic subscribe paid mail")
+	require.Regexp(v, "^Not done yet", v.do("submit({%s}, true)", policy))
+	require.Regexp(v, "^Not saved", v.do("submit({confirm: 'mail'})"))
 	v.shows("queue show mail", `(?s)DelaySeconds +1\n.*Size +2048.*:paid.*:other","maxReceiveCount":"?7.*team +red`)
 	v.do("openDialog('queues/%s/mail', 'Edit the policy…')", drill.Account)
 	drill.MustRun(v.T, "queue set mail DelaySeconds=0")

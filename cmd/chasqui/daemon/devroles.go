@@ -91,7 +91,7 @@ func (d *devSystem) Prepare(ctx context.Context, host node.Host) bool {
 	if at := slices.IndexFunc(d.roles, func(r *role) bool { return r.role == localcluster.Frontend }); at >= 0 {
 		frontend, attempt := d.roles[at].host, applyAt(host, d.clientsAt, encrypted, d.trusted, *d.local, start)
 		frontend.Tasks.Go("report skipped declarations", func(ctx context.Context) {
-			reportSkipped(ctx, frontend, d.global, start, attempt)
+			reportSkipped(ctx, frontend, d.global, start, attempt, asProblems(frontend))
 		})
 	}
 	d.awaitReported(ctx, host)

@@ -2,8 +2,10 @@ package daemon
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
@@ -13,6 +15,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/identity"
 )
 
 // A start leaves out the changes of its file that have consequences (queues.Start). "chasqui status" lists them until
@@ -31,13 +34,33 @@ const (
 	skippedPauseMin, skippedPauseEach = 10 * time.Second, 100 * time.Millisecond
 )
 
-// reportSkipped keeps a notice for each queue and topic with a skipped change. It returns when none is left.
-func reportSkipped(ctx context.Context, host node.Host, g *cli.Global, start *queues.Start, attempt applyFunc) {
+// reportSkipped calls publish with a text for each queue and topic with a skipped change, by their subjects, whenever
+// that changes. It returns when none is left.
+func reportSkipped(ctx context.Context, host node.Host, g *cli.Global, start *queues.Start, attempt applyFunc,
+	publish func(notices map[string]string)) {
 	quiet := *g
 	quiet.Stdout, quiet.Stderr = io.Discard, io.Discard // the start has shown the same lines
 	start.DryRun = true
-	for shown := map[string]string(nil); ; {
-		notices := noticesOf(start.Skipped)
+	var shown map[string]string
+	for {
+		if notices := noticesOf(start.Skipped); shown == nil || !maps.Equal(notices, shown) {
+			publish(notices)
+			shown = notices
+		}
+		pause := max(skippedPauseMin, time.Duration(len(start.Skipped))*skippedPauseEach)
+		if len(shown) == 0 || node.Wait(ctx, host.Clock, pause) != nil {
+			return
+		}
+		if err := attempt(ctx, &quiet, start.Remaining); err != nil {
+			host.Log.Debug("cannot compare the queues with their declaration", "error", err)
+		}
+	}
+}
+
+// asProblems returns a function that publishes notices as the problems of a host.
+func asProblems(host node.Host) func(notices map[string]string) {
+	var shown map[string]string
+	return func(notices map[string]string) {
 		for subject := range shown {
 			if notices[subject] == "" {
 				host.Problems.Clear(health.DeclarationSkipped, subject)
@@ -47,13 +70,18 @@ func reportSkipped(ctx context.Context, host node.Host, g *cli.Global, start *qu
 			host.Problems.Set(health.DeclarationSkipped, subject, text)
 		}
 		shown = notices
+	}
+}
 
-		pause := max(skippedPauseMin, time.Duration(len(start.Skipped))*skippedPauseEach)
-		if len(shown) == 0 || node.Wait(ctx, host.Clock, pause) != nil {
-			return
+// inFile is asProblems for "chasqui up", whose own process is no host of the cluster. host has the data directory.
+func inFile(host node.Host) func(notices map[string]string) {
+	return func(notices map[string]string) {
+		text, err := json.Marshal(notices)
+		if err == nil {
+			err = identity.WriteFile(host.Disk, queues.SkippedFile, text)
 		}
-		if err := attempt(ctx, &quiet, start.Remaining); err != nil {
-			host.Log.Debug("cannot compare the queues with their declaration", "error", err)
+		if err != nil {
+			host.Log.Warn("chasqui status cannot show which declared changes were left out", "error", err)
 		}
 	}
 }

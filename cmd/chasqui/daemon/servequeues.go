@@ -90,7 +90,7 @@ func (m *allRoles) declareQueues(ctx context.Context) {
 	}
 	m.applyUntilDone(ctx, attempt, record)
 	d.end()
-	reportSkipped(ctx, host, m.global, start, attempt)
+	reportSkipped(ctx, host, m.global, start, attempt, asProblems(host))
 }
 
 // applyUntilDone repeats an attempt until it succeeds, or until the service has rejected it too often. record is nil

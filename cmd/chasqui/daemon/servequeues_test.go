@@ -229,7 +229,7 @@ func TestAStaleFileDoesNotRestoreRevokedAccess(t *testing.T) {
 		d.Run("queue apply queues.yaml --check")
 
 		d.Run("queue set jobs Policy= VisibilityTimeout=5")
-		d.Run("queue set barred Policy=")
+		d.Run("queue set barred Policy= --yes")
 		writeText(d, "revoked.yaml", `
 queues: {tagged: {tags: {open: "no"}}, dead: {redriveAllowPolicy: {redrivePermission: denyAll}}}
 topics:
@@ -245,7 +245,8 @@ topics:
 
 		d.Run("queue apply queues.yaml")
 		require.Contains(d, d.Run("queue export jobs"), "partner")
-		restartWith("queues: {jobs: {policy: ''}, other: {}}\ntopics: {news: {subscriptions: [other]}}")
+		restartWith("queues: {jobs: {policy: ''}, other: {tags: {team: blue}}}\ntopics: {news: {subscriptions: [other]}}")
+		require.Contains(d, d.Run("queue show other"), "blue", "no policy reads this tag")
 		require.NotContains(d, d.Run("queue export jobs"), "partner", "a start may revoke")
 		d.Run("topic publish news hello")
 		require.Contains(d, d.Run("msg receive other --wait 10s"), "hello", "a start adds subscriptions")

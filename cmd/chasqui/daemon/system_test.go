@@ -55,6 +55,26 @@ func TestDevKeepsMessagesOverARestart(t *testing.T) {
 	require.ErrorContains(t, up.RunUntil(context.Background(), g), `created by "chasqui dev", and "chasqui up"`)
 }
 
+func TestStatusListsWhatUpHasLeftOutOfItsFile(t *testing.T) {
+	if !drill.LongBesideOthers(t) {
+		return
+	}
+	t.Setenv(drill.ProgramVariable, "1")
+	flags := []string{
+		"--slots=1", "--metadata=1", "--backends=1", "--frontends=1", "--balancers=1", "--data=" + t.TempDir(),
+	}
+	start := func(declaration string) *drill.System {
+		up := drill.UpOf(t, append(flags, "--queues="+drill.WriteConfig(t, declaration))...)
+		return drill.StartSystem(t, up.Listen, up.RunUntil)
+	}
+	start("queues: {jobs: {deletionProtection: true}}").Stop()
+	defer start("queues: {jobs: {deletionProtection: false}}").Stop()
+	isListed := func() bool { return strings.Contains(drill.RunCommand(t, "status"), "declaration-skipped: queue jobs") }
+	require.Eventually(t, isListed, drill.Patience, 100*time.Millisecond)
+	drill.MustRun(t, "queue set jobs ChasquiDeletionProtection=false")
+	require.Eventually(t, func() bool { return !isListed() }, drill.Patience, time.Second)
+}
+
 func TestUpSurvivesTheDeathOfEveryRole(t *testing.T) {
 	if !drill.LongBesideOthers(t) {
 		return

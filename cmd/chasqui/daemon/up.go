@@ -102,11 +102,17 @@ func (c *UpCommand) RunUntil(ctx context.Context, g *cli.Global) error {
 			return err
 		}
 		defer operator.Close()
-		c.applyQueues(ctx, host, g, c.Listen, encrypted, trusted, *local, c.newStart(operator.Client))
+		start := c.newStart(operator.Client)
+		c.applyQueues(ctx, host, g, c.Listen, encrypted, trusted, *local, start)
 		if ctx.Err() != nil {
 			return nil
 		}
-		return c.printEndpoint(host, g, c.Listen, local, c.shownConsole(g, host, admin, encrypted, keyring))
+		console := c.shownConsole(g, host, admin, encrypted, keyring)
+		if err := c.printEndpoint(host, g, c.Listen, local, console); err != nil {
+			return err
+		}
+		reportSkipped(ctx, host, g, start, applyAt(host, c.Listen, encrypted, trusted, *local, start), inFile(host))
+		return nil
 	}
 	up := &launcher.Up{
 		Data: c.Data, Trusted: trusted, PlainCluster: c.PlainCluster, NoRestart: c.NoRestart, Args: c.args, Ready: ready,

@@ -162,7 +162,7 @@ func deadLettersExpire(d *drill.Drill) {
 	d.Dev("")
 	d.Run("queue create q --dlq dead --max-receives 1")
 	fail := func() {
-		d.Run("queue set dead MessageRetentionPeriod=60")
+		d.Run("queue set dead MessageRetentionPeriod=60 --yes")
 		d.Run("msg send q bad")
 		time.Sleep(40 * time.Second) // which count towards the retention in the dead-letter queue
 		makeDeadLetters(d)

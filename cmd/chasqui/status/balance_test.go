@@ -128,7 +128,7 @@ func TestTheAdviceForADeletedDeadLetterQueueRestoresIt(t *testing.T) {
 	drill.Run(t, "dead-letter-queue-missing", func(d *drill.Drill) {
 		d.Dev("")
 		d.Run("queue create q --dlq dead --max-receives 1 -a VisibilityTimeout=1")
-		d.Run("queue delete dead")
+		d.Run("queue delete dead --yes")
 		d.Run("msg send q bad")
 		d.Consume("q", 1, func(string) bool { return false })
 		d.Appears()

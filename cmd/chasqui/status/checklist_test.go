@@ -26,7 +26,7 @@ func TestFollowingTheChecklistLeavesNothingToDo(t *testing.T) {
 		d.Dev("--auth on")
 		for _, command := range []string{"queue create once -a ChasquiDelivery=atMostOnce", "topic create news",
 			"queue create events -a ChasquiRetention=log", "queue create orphan --dlq gone --max-receives 2",
-			"queue delete gone", "queue create refused", "topic subscribe news once --dead-letter refused"} {
+			"queue delete gone -y", "queue create refused", "topic subscribe news once --dead-letter refused"} {
 			d.Run(command)
 		}
 		require.NoError(d, os.Symlink("dev/keyring", "link"))

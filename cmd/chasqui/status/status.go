@@ -6,12 +6,18 @@ package status
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"net"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/queues"
 	"chasqui/frontend/services/console/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -95,6 +101,11 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 		return nil, err
 	}
 	c.askHosts(host, client, r)
+	if len(cluster.Processes) > 0 {
+		if err := c.addSkippedDeclarations(g, r); err != nil {
+			return nil, err
+		}
+	}
 	for i := range r.Hosts {
 		if cluster.IsTiebreaker(r.Hosts[i].ID) {
 			r.Hosts[i].Role = localcluster.Tiebreaker
@@ -106,6 +117,24 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 	}
 	r.conclude()
 	return r, nil
+}
+
+// addSkippedDeclarations adds the changes that "chasqui up" has left out of its file of queues.
+func (c *Command) addSkippedDeclarations(g *cli.Global, r *Report) error {
+	var notices map[string]string
+	text, err := cli.ReadFile(g, filepath.Join(c.Data, queues.SkippedFile))
+	if err == nil {
+		err = json.Unmarshal(text, &notices)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w", queues.SkippedFile, err)
+	}
+	for _, subject := range slices.Sorted(maps.Keys(notices)) {
+		r.diagnosis.AddProblems("up", health.Problem{
+			Code: health.DeclarationSkipped, Subject: subject, Text: notices[subject], Age: diagnosis.UnknownAge,
+		})
+	}
+	return nil
 }
 
 // askMetadata adds the status from the metadata hosts, which with --metadata also provides the list of hosts. It

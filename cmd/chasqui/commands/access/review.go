@@ -45,20 +45,7 @@ func Confirm(ctx context.Context, g *cli.Global, facts consequence.Service, outp
 		_, err := Consequences(ctx, facts, slices.DeleteFunc(slices.Clone(changes), isOther))
 		return err
 	}
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
-	deadline := host.Clock.Now().Add(deliveryWaitMax)
-	mayPass := func(c consequence.Consequence) bool { return c.MayPass }
-	found, err := Consequences(ctx, facts, changes)
-	for err == nil && slices.ContainsFunc(found, mayPass) && host.Clock.Now().Before(deadline) {
-		if err := node.Wait(ctx, host.Clock, LookEvery); err != nil {
-			return err
-		}
-		found, err = Consequences(ctx, facts, changes)
-	}
+	found, err := awaitDeliveries(ctx, g, facts, changes)
 	if err != nil || len(found) == 0 {
 		return err
 	}
@@ -67,6 +54,29 @@ func Confirm(ctx context.Context, g *cli.Global, facts consequence.Service, outp
 		return g.ConfirmChange(output, effect)
 	}
 	return g.ConfirmDeletion(output, effect)
+}
+
+// awaitDeliveries is Consequences, but gives messages that are on their way to subscribers some time to arrive.
+func awaitDeliveries(ctx context.Context, g *cli.Global, facts consequence.Service,
+	changes []consequence.Change) ([]consequence.Consequence, error) {
+	mayPass := func(c consequence.Consequence) bool { return c.MayPass }
+	found, err := Consequences(ctx, facts, changes)
+	if err != nil || !slices.ContainsFunc(found, mayPass) {
+		return found, err
+	}
+	host, err := cli.OpenHost(g, "console", "")
+	if err != nil {
+		return nil, err
+	}
+	defer host.Tasks.Stop()
+	deadline := host.Clock.Now().Add(deliveryWaitMax)
+	for err == nil && slices.ContainsFunc(found, mayPass) && host.Clock.Now().Before(deadline) {
+		if err := node.Wait(ctx, host.Clock, LookEvery); err != nil {
+			return nil, err
+		}
+		found, err = Consequences(ctx, facts, changes)
+	}
+	return found, err
 }
 
 // Consequences returns those consequences of some changes that need a confirmation. It returns an error if deletion

@@ -233,6 +233,7 @@ type plan struct {
 	connection *access.Connection
 	file       *queuefile.File
 	queues     []appliedQueue
+	hasQueue   map[string]bool // by the names of queues
 	topics     []appliedQueue
 	identities *identityPlan // nil if none are applied
 }

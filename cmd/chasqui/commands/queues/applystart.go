@@ -46,6 +46,10 @@ type Skipped struct {
 	Text    string
 }
 
+// SkippedFile is the file in the data directory of "chasqui up" that has the text of each Skipped by its subject, in
+// JSON. Other servers report these as problems of a host.
+const SkippedFile = "skipped-declarations.json"
+
 // apply makes one attempt, and shows what it did.
 func (s *Start) apply(ctx context.Context, service *access.Service, g *cli.Global, file *queuefile.File) error {
 	if s.newQueues == nil {

@@ -27,6 +27,10 @@ import (
 // compareTopics is the first pass.
 func (p *plan) compareTopics(ctx context.Context, mode applyMode) error {
 	p.topics = make([]appliedQueue, len(p.file.Topics))
+	p.hasQueue = map[string]bool{}
+	for i := range p.queues {
+		p.hasQueue[p.queues[i].Name] = true
+	}
 	mode.dryRun = true
 	const silent = false
 	return p.visitTopics(ctx, mode, silent, func(*appliedQueue) bool { return true })
@@ -122,6 +126,7 @@ func (p *plan) checkSubscriptions(ctx context.Context, declared *queuefile.Topic
 			return err
 		}
 		mode.start.noteNewQueue(name)
+		p.hasQueue[name] = true
 		p.file.Queues, p.queues = append(p.file.Queues, deadLetters), append(p.queues, q)
 	}
 	return nil
@@ -129,8 +134,7 @@ func (p *plan) checkSubscriptions(ctx context.Context, declared *queuefile.Topic
 
 // isUndeclaredQueue reports whether a text is the name of a queue that the plan does not provide.
 func (p *plan) isUndeclaredQueue(text string) bool {
-	isNamed := func(q queuefile.Queue) bool { return q.Name == text }
-	return queuefile.CheckName(text) == nil && !slices.ContainsFunc(p.file.Queues, isNamed)
+	return queuefile.CheckName(text) == nil && !p.hasQueue[text]
 }
 
 // checkSubscription finds the mistakes that depend only on the declaration.
@@ -167,6 +171,9 @@ func undoCreation(ctx context.Context, c *access.Connection, declared *queuefile
 	// Another machine may have completed the topic meanwhile, and a topic with an archive drops nothing.
 	if err == nil && (len(present.Subscriptions) >= len(declared.Subscriptions) || present.Attributes[archive] != "") {
 		return rejection
+	}
+	if err == nil && len(undeclaredSubscriptions(declared, present)) > 0 {
+		err = errors.New("another client has subscribed to it meanwhile")
 	}
 	if err == nil && len(present.Subscriptions) > 0 {
 		deletion := consequence.Change{Action: "DeleteTopic", Target: t.arn}

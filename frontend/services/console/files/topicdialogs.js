@@ -77,7 +77,12 @@ const conflictsMax = 10;
 
 const loadQueue = (topic, name) => load(`queue?${new URLSearchParams({ account: topic.account, name })}`);
 const arnOf = async (topic, name) => (await loadQueue(topic, name)).attributes.QueueArn;
-const setPolicy = (queue, Policy) => act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, ifUnchanged(queue, 'Policy'));
+
+// setPolicy adds a statement, or takes it back before any subscription needs it. So nobody has to confirm that.
+function setPolicy(queue, Policy) {
+  const { account, headers } = ifUnchanged(queue, 'Policy');
+  return act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, { account, headers: { ...headers, 'Chasqui-Accept': queue.name } });
+}
 
 // withGrants lets a topic send to some queues, and then calls request. If the server rejects a step, the policies are set back.
 async function withGrants(topic, names, request) {
