@@ -40,7 +40,7 @@ var otherRules = []string{
 	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
 	"backup-remains", "backups-resume", "clock-returns",
 	"old-copy-stops", "adoption-keeps", "declared-queues-exist", "scanned-once", "taken-once",
-	"kept-once", "replayed-once", "moves-independent",
+	"kept-once", "kept-survive", "replayed-once", "moves-independent",
 }
 
 func catalogue(t *testing.T) []Bug {

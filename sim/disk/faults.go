@@ -73,6 +73,9 @@ func (d *Disk) Full(bytesFree int64) {
 	d.stored.SetCapacity(d.capacity)
 }
 
+// Shrink takes so many more bytes from a disk on which Full is in effect.
+func (d *Disk) Shrink(bytes int64) { d.Full(d.capacity - bytes - d.stored.Used()) }
+
 // NotFull ends Full.
 func (d *Disk) NotFull() {
 	d.full = false

@@ -147,6 +147,8 @@ var ruleWords = map[string]string{
 	"taken-once": "A message that an operator takes must leave its queue, and arrive exactly once if it moves. " +
 		"The other messages must stay as they are.",
 	"kept-once": "A queue that keeps deleted messages must have each of them once, until it is replayed.",
+	"kept-survive": "A shortage of disk space must erase only the kept messages whose space is needed, and none that a " +
+		"replay has selected. Kept messages must get no send rejected.",
 	"replayed-once": "A replayed message must return exactly once, in the order of its FIFO group, " +
 		"even if the replay is repeated.",
 	"declared-queues-exist": "A machine that says that it is ready must have its declared queues with their settings, " +

@@ -137,6 +137,10 @@
 // the actions itself instead of "msg replay", accepts an erasure that the queue reports, and does not run beside a
 // release.
 //
+// Kept messages under pressure (shortage/kept.go) ends half of the runs of Replays. It fills one disk, shrinks all, and
+// then sends and replays messages. Only the needed bytes may be erased, and no send may be rejected. It runs only on a
+// healthy cluster without migrations, scheduled backups or a memory limit, and does not wait for a lasting shortage.
+//
 // Old copy (oldcopy.go) gives the first machine its disk from before the growth to three machines. It must exit within
 // 30 s, and must not start again. No client uses the machine meanwhile.
 //

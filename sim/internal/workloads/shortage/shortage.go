@@ -5,7 +5,8 @@
 //	---------------------------|-----------------------------------|------------|----------->
 //
 // Meanwhile the workload reads the hosts' memory, and uses small queues of two accounts. shapes.go has the backlogs,
-// queue.go their client, hosts.go the rules for memory and writes, and caps.go the rule for caps.
+// queue.go their client, hosts.go the rules for memory and writes, and caps.go the rule for caps. kept.go is a
+// separate finale, in which kept messages run short of disk space.
 package shortage
 
 import (
@@ -169,10 +170,14 @@ func (w *Shortage) calm() bool {
 func (w *Shortage) failed() bool { return len(w.Result.Violations) > 0 }
 
 func (w *Shortage) violate(rule, format string, values ...any) {
-	if !w.failed() {
-		w.Violate(rule, fmt.Sprintf("with the backlogs %s and %s, %s", w.plan.Stored, w.plan.Resident,
-			cluster.Excerpt(fmt.Sprintf(format, values...))))
+	if w.failed() {
+		return
 	}
+	text := cluster.Excerpt(fmt.Sprintf(format, values...))
+	if w.plan != nil { // PressKept has none
+		text = fmt.Sprintf("with the backlogs %s and %s, %s", w.plan.Stored, w.plan.Resident, text)
+	}
+	w.Violate(rule, text)
 }
 
 func (w *Shortage) tell(format string, values ...any) {
