@@ -26,6 +26,9 @@ type Selection func(*catalog.Queue) bool
 // QueueRecords returns the records of all queues, topics and subscriptions. They must not be changed.
 func (b *Backup) QueueRecords() []*catalog.Queue { return b.queues }
 
+// KeptBy returns how many deleted messages a queue keeps. EachMessage leaves them out.
+func (b *Backup) KeptBy(q *catalog.Queue) int { return b.kept[q.ID] }
+
 // DataKeys returns the data keys of an account.
 func (b *Backup) DataKeys(account string) (keys []*catalog.DataKey) {
 	for _, key := range b.keys {

@@ -35,6 +35,8 @@ type Backup struct {
 	ahead time.Duration
 	// bytes has the size of the messages of each queue.
 	bytes map[uint64]int64
+	// kept counts the deleted messages that each queue keeps.
+	kept map[uint64]int
 	// arrived is Manifest.Arrived, by partition.
 	arrived map[queue.PartitionID]uint64
 	// queuesIn has the IDs of the queues with messages in each intact file, by its name. withTransit has the files with
@@ -55,7 +57,7 @@ func Open(ctx context.Context, store Store, report Reporter,
 	b := &Backup{Manifest: m, store: store, damaged: map[string]error{}, sealedWith: map[uint64]map[uint64]bool{},
 		handed: map[queue.ForwardedPrefix]*catalog.Queue{}, bytes: map[uint64]int64{},
 		arrived: map[queue.PartitionID]uint64{}, queuesIn: map[string]map[uint64]bool{}, withTransit: map[string]bool{},
-		transitTargets: map[uint64]bool{}}
+		transitTargets: map[uint64]bool{}, kept: map[uint64]int{}}
 	for _, a := range m.Arrived {
 		b.arrived[queue.PartitionID{Queue: a.Queue, Partition: a.Partition}] = a.Number
 	}
@@ -106,7 +108,9 @@ func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
 			b.withTransit[file.Name] = true
 			b.transitTargets[to.ID] = true
 		}
-		if !m.Trail.IsDeleted() { // kept messages make way for the others
+		if m.Trail.IsDeleted() { // their bytes do not count, because kept messages make way for the others
+			b.kept[q.ID]++
+		} else {
 			b.bytes[q.ID] += int64(len(record))
 		}
 		count()

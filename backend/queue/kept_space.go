@@ -207,6 +207,15 @@ func (s *State) KeptUse() (use KeptUse) {
 	return use
 }
 
+// KeptMessages counts the kept messages of partition id. It includes those that have expired, until their whole segment
+// has.
+func (s *State) KeptMessages(id PartitionID) int {
+	if k := s.keptOf(id); k != nil {
+		return k.messages
+	}
+	return 0
+}
+
 // keptOf returns the kept messages of partition id, or nil if there are none.
 func (s *State) keptOf(id PartitionID) *keptList {
 	if p := s.partitions[id]; p != nil && p.kept.list() != nil {

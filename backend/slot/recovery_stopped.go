@@ -118,6 +118,9 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 	}
 }
 
+// KeptMessages returns how many deleted messages a partition keeps. Messages leaves them out.
+func (s *Stopped) KeptMessages(id queue.PartitionID) int { return s.state.KeptMessages(id) }
+
 // ReplayTargets returns the queues to which some of a partition's Messages were being replayed, by their sequence
 // numbers.
 func (s *Stopped) ReplayTargets(id queue.PartitionID) map[uint64]queue.Target {

@@ -52,6 +52,11 @@ func exportBackup(ctx context.Context, c *Command, g *cli.Global, e *exporter) e
 	if c.Queue != "" && slices.ContainsFunc(e.queues, selects) {
 		e.file(&queue.Settings{Account: c.Account, Name: c.Queue}, b.Began, 0) // also if it has no messages
 	}
+	for _, q := range e.queues {
+		if kept := b.KeptBy(q); kept > 0 && selects(q) {
+			e.file(&queue.Settings{Account: q.Account, Name: q.Name}, b.Began, 0).Kept = kept
+		}
+	}
 	return e.readBackup(ctx, b, selects)
 }
 

@@ -169,6 +169,24 @@ func TestEachKindOfQueueIsReadFromABackup(t *testing.T) {
 	})
 }
 
+func TestAnExportSaysThatItLeavesOutKeptMessages(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startEmpty(d, "")
+		d.Run("queue create pay -a ChasquiKeepDeleted=1h -a ChasquiPartitions=2")
+		d.Run("msg send pay one two three")
+		d.Run("queue purge pay --yes")
+		d.Run("msg send steady waiting")
+		d.Run("backup monday")
+		d.Stop("alone")
+
+		for _, source := range []string{"monday", "data"} {
+			require.Regexp(d, `pay +0 +3 (?s:.*)left out 3 deleted messages`, d.Run("export "+source+" of-"+source))
+			require.Regexp(d, `"kept": ?3`, d.Run("export "+source+" - --queue pay -o json"))
+			require.NotContains(d, d.Run("export "+source+" - --queue steady"), "left out")
+		}
+	})
+}
+
 func TestADamagedBackupIsExportedAsFarAsItIsIntact(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		startEmpty(d, "")

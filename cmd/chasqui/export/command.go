@@ -71,6 +71,9 @@ If the writes that created a queue are damaged, its messages are in a file unnam
 lack the queue. If the write or the only snapshot with an account's data key is damaged, the account's messages cannot
 be decrypted. In that case, pass any older copy of the data directory with --catalog.
 
+The deleted messages that a queue keeps, and the failed deliveries of a subscription, are not exported. The column KEPT
+counts them. To get them back, restore the backup or start the hosts, and run "chasqui msg replay".
+
 The exit code is 1 if something is damaged or cannot be decrypted. The files then contain what could be recovered.
 
 The messages of hosts are encrypted. Their decryption needs the keyring and the catalog of the metadata hosts.
@@ -235,12 +238,14 @@ func finishQueue(c *Command, g *cli.Global, e *exporter) error {
 // the generic types behind exporter again.
 func tell(c *Command, g *cli.Global, e *exporter) error {
 	files, rows, sealed, duplicates := []*exported{}, [][]string(nil), 0, 0
+	kept := 0
 	for _, name := range slices.Sorted(maps.Keys(e.files)) {
 		file := e.files[name]
 		files, sealed = append(files, file), sealed+file.Sealed
 		duplicates += file.MayBeDuplicates
+		kept += file.Kept
 		rows = append(rows, []string{catalog.DisplayName(file.Queue), strconv.Itoa(file.Messages),
-			file.UpTo.Format(time.RFC3339), strconv.FormatUint(file.Entry, 10), file.File})
+			strconv.Itoa(file.Kept), file.UpTo.Format(time.RFC3339), strconv.FormatUint(file.Entry, 10), file.File})
 	}
 	var incomplete error
 	if sealed+len(e.damaged) > 0 {
@@ -254,7 +259,7 @@ func tell(c *Command, g *cli.Global, e *exporter) error {
 		lack = "messages are missing, and another backup may have them:"
 	}
 	err := cli.Show(summary, c.Output, map[string]any{"queues": files, "damaged": e.damaged},
-		[]string{"QUEUE", "MESSAGES", "UP TO", "LAST ENTRY", "FILE"}, rows)
+		[]string{"QUEUE", "MESSAGES", "KEPT", "UP TO", "LAST ENTRY", "FILE"}, rows)
 	if err != nil || c.Output == "json" {
 		return cmp.Or(err, incomplete)
 	}
@@ -265,6 +270,8 @@ func tell(c *Command, g *cli.Global, e *exporter) error {
 		{len(e.damaged) > 0, lack + "\n  " + strings.Join(e.damaged, "\n  ")},
 		{duplicates > 0, fmt.Sprintf("%s may have been deleted by consumers already: see the lines with "+
 			"\"may_be_duplicate\":true", cli.Count(duplicates, "message"))},
+		{kept > 0, fmt.Sprintf("left out %s that queues or subscriptions keep (KEPT). After a restore or a start, "+
+			"\"chasqui msg replay\" sends them back", cli.Count(kept, "deleted message"))},
 		{sealed > 0, fmt.Sprintf("skipped %s that could not be decrypted: another keyring, catalog or key "+
 			"management service (--kms) has the keys", cli.Count(sealed, "message"))},
 		{len(e.keyErrors) > 0, "  " + strings.Join(e.keyErrors, "\n  ")},

@@ -41,6 +41,8 @@ type exported struct {
 	MayBeDuplicates int `json:"may_be_duplicates"`
 	// Sealed is how many messages could not be opened. They are not in the file.
 	Sealed int `json:"sealed"`
+	// Kept is how many deleted messages the queue keeps. They are not in the file either.
+	Kept int `json:"kept"`
 	// UpTo is the time up to which all copies are complete that the messages are from, and Entry the last log entry of the
 	// earliest.
 	UpTo time.Time `json:"up_to"`
@@ -64,6 +66,7 @@ type exporter struct {
 	written   map[writtenMessage]bool          // the messages that were read
 	numbers   map[queue.Target]uint32          // of queues
 	slots     map[queue.PartitionID]int        // in which of the slots a partition was found
+	kept      map[queue.PartitionID]int        // how many deleted messages each partition keeps
 	damaged   []string                         // what is damaged or missing
 
 	// found has the queues of which a slot has a partition. It and inTransit are for transit.go.
@@ -94,6 +97,7 @@ func newExporter(only queue.Target) *exporter {
 		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
 		salvagedOpeners: map[accountKey]*encryption.Decrypter{}, asked: map[accountKey]bool{},
 		only: only, found: map[queue.Target]bool{},
+		kept: map[queue.PartitionID]int{},
 	}
 }
 
@@ -214,6 +218,14 @@ func (e *exporter) file(its *queue.Settings, upTo time.Time, entry uint64) *expo
 		file.UpTo, file.Entry = upTo, entry
 	}
 	return file
+}
+
+// noteKept counts the kept messages of a partition, which may be read from several copies.
+func (e *exporter) noteKept(file *exported, id queue.PartitionID, messages int) {
+	if more := messages - e.kept[id]; more > 0 {
+		file.Kept += more
+		e.kept[id] = messages
+	}
 }
 
 // nameBytesMax is the longest name of a file that file systems accept.

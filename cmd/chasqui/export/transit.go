@@ -36,6 +36,7 @@ func (e *exporter) readMessages(ctx context.Context, read *slot.Stopped, id queu
 	}
 	upTo := time.UnixMilli(read.NowMs).UTC()
 	file := e.file(its, upTo, read.Index)
+	e.noteKept(file, id, read.KeptMessages(id))
 	return read.Messages(id, func(found []queue.Peeked) error {
 		var settled []queue.Peeked
 		for _, m := range found {
