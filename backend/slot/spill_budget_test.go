@@ -29,7 +29,7 @@ func TestAPurgeFreesAShortDiskAlthoughQueuesShareFiles(t *testing.T) {
 		s.doAt(t, other, queue.Command{Kind: queue.KindPurge, SettingsVersion: 1})
 		time.Sleep(2 * sweepInterval)
 		require.Greater(t, s.store.Wasted(), int64(1<<20), "a disk with room is spared the writes")
-		s.limits.Budget.SetHeadroom(0)
+		s.limits.Budget.SetHeadroom(0, 0)
 		time.Sleep(sweepInterval + time.Second)
 		require.Less(t, s.store.Wasted(), s.limits.FileBytes/8)
 		s.receiveAll(t, rounds*each)

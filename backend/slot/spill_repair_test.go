@@ -97,7 +97,7 @@ func TestAShortDiskKeepsAFileWithoutATableUnlessPeersGiveItsSegments(t *testing.
 		slots, _ = startOn(t, disks)
 		hurt := slots[at]
 		require.Eventually(t, hurt.repaired.Load, time.Minute, time.Millisecond)
-		hurt.limits.Budget.SetHeadroom(0)
+		hurt.limits.Budget.SetHeadroom(0, 0)
 		hurt.repackFile()
 		require.Equal(t, hosts == 1, slices.Contains(hurt.filesOf(t, ".runs"), file), "%d hosts", hosts)
 	}
