@@ -288,6 +288,8 @@ var examples = []struct {
 	{setSubscription("FilterPolicyScope", "MessageBody"), withKeys, "filter"},
 	{setSubscription("ReplayPolicy", `{"PointType":"Timestamp"}`), skipped, "archived"},
 	{setSubscription(redriveAttribute, ""), skipped, "dead-letter queue"},
+	{setSubscription(redriveAttribute, redriveTo("short")), asks, "would expire in short after 1h"},
+	{setSubscription(redriveAttribute, redriveTo("orders")), harmless, ""},
 	{setSubscription("RawMessageDelivery", "true"), harmless, ""},
 	{subscribe(arnOf("orders"), nil), harmless, ""},
 	{subscribe("arn:aws-cn:sqs:cn-north-1:"+account+":partner", nil), skipped, "was removed"},

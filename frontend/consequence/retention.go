@@ -23,6 +23,9 @@ const (
 	longestKeep      = 365 * day
 )
 
+// defaultRetention is the MessageRetentionPeriod of a new queue.
+const defaultRetention = 4 * day
+
 // period returns a number of seconds in the largest unit that divides it.
 func period(seconds int) string {
 	for _, unit := range []struct {

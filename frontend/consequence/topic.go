@@ -194,11 +194,26 @@ func (t *topicChange) ofReplay(context.Context) []Consequence {
 	return widens("a subscriber would get archived messages of %s", t.name)
 }
 
-func (t *topicChange) ofDeadLetterQueue(context.Context) []Consequence {
-	if t.after != "" {
+// ofDeadLetterQueue accepts the default retention of a queue, although a subscription itself keeps messages longer.
+func (t *topicChange) ofDeadLetterQueue(ctx context.Context) []Consequence {
+	if t.after == "" {
+		return intended(strands("a subscription of %s would lose its dead-letter queue", t.name))
+	}
+	arn := deadLetterARN(t.after)
+	if arn == "" || arn == deadLetterARN(t.before) {
 		return nil
 	}
-	return intended(strands("a subscription of %s would lose its dead-letter queue", t.name))
+	seconds, err := t.review.retentionOf(ctx, arn)
+	switch {
+	case errors.Is(err, ErrNotFound): // messages are kept by the subscription until the queue exists
+		return nil
+	case err != nil:
+		return strands("the failed messages of %s may expire in %s, whose retention cannot be read (%v)", t.name,
+			nameIn(arn), err)
+	case seconds == 0 || seconds >= defaultRetention:
+		return nil
+	}
+	return strands("the failed messages of %s would expire in %s after %s", t.name, nameIn(arn), period(seconds))
 }
 
 // password finds that of an HTTP server. It may contain an @.
