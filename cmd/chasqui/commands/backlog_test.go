@@ -184,6 +184,16 @@ func TestAFilteredRedriveFollowsItsMessages(t *testing.T) {
 	})
 }
 
+func TestARedriveSaysThatItLeftMessagesInFlight(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.Dev("")
+		d.Run("queue create q --max-receives 1 --dlq dead")
+		d.Run("msg send dead " + orders(0, 3))
+		d.Run("msg receive dead -n 1 --visibility 1h")
+		require.Contains(d, d.Rejects(cli.ExitIncomplete, "dlq redrive dead --to q"), "1 message left in dead")
+	})
+}
+
 func TestChangedDeadLettersReturnToTheirSubscription(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		startSpilling(d)

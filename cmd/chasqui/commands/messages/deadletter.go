@@ -260,6 +260,11 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 		input.MaxNumberOfMessagesPerSecond = &c.Rate
 	}
 	c.notePausedTargets(ctx, g, connection)
+	url := connection.URLInAccount(access.AccountInARN(*input.SourceArn), access.QueueName(c.Queue))
+	before, err := connection.Count(ctx, url)
+	if err != nil {
+		return err
+	}
 	r := redrive{tasks: connection, clock: host.Clock, progress: cli.NewLive(g.Stderr), queue: c.Queue}
 	line, err := r.run(ctx, input, c.Detach)
 	if err != nil {
@@ -287,7 +292,25 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 		return fmt.Errorf("%w. The dead letters of a subscription are also skipped if an earlier version stored them, "+
 			"or if you have no permission to publish to its topic", line.left(c.Queue))
 	}
+	if line.Status == taskCompleted {
+		return line.skippedInvisible(c.Queue, before, connection.Total(ctx, url))
+	}
 	return line.left(c.Queue)
+}
+
+// skippedInvisible returns an error if a completed redrive has left messages that were in the queue before it. It takes
+// the counts of that time and the number of messages now, which may include new dead letters.
+func (l *redriveLine) skippedInvisible(queue string, before access.Counts, now int) error {
+	left := max(0, int(aws.ToInt64(l.ToMove)-l.Moved))
+	for _, invisible := range before[1:] {
+		n, _ := strconv.Atoi(invisible) // which the service has written
+		left += n
+	}
+	if left = min(left, now); left == 0 {
+		return nil
+	}
+	return cli.Incomplete("%s left in %s, because a redrive moves only what a consumer could receive; run it again "+
+		"when no message is in flight or delayed", cli.Count(left, "message"), queue)
 }
 
 // skippedTooMany returns an error if a redrive may have ended before it has seen all messages. The advice to use --to

@@ -117,6 +117,9 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 
 	err = c.replay(g, inspector, selection.Addresses, &line)
 	text := fmt.Sprintf("replayed %s to %s", cli.Count(line.Replayed, "message"), c.destination(inspector))
+	if c.isOfSubscription() && c.To == "" {
+		text += "; they now wait for delivery, and are kept again if it fails"
+	}
 	return errors.Join(cli.Show(g.Stdout, m.Output, line, nil, [][]string{{text}}), err, gaps)
 }
 
