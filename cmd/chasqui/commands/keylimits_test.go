@@ -72,6 +72,7 @@ func TestOnlyAKeyThatMaySetAURLReadsItsToken(t *testing.T) {
 		d.Run("queue apply exported.yaml --prune")
 		d.Run("queue apply q.yaml --check")
 		require.Equal(d, 6, strings.Count(d.Run("queue export --with-tokens"), "TOKEN"))
+		require.Contains(d, d.Rejects(8, "queue export --with-tokens"+auditor), "tokens are missing")
 		d.Write("elsewhere.yaml", strings.ReplaceAll(exported.String(), "alarms", "copy"))
 		require.Contains(d, d.Rejects(1, "queue apply elsewhere.yaml"), "Write the complete URL")
 		d.Write("elsewhere.yaml", strings.ReplaceAll(exported.String(), "news", "copy"))

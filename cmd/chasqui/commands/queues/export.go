@@ -70,6 +70,9 @@ func (c *exportCommand) Run(g *cli.Global, selected *kong.Context, q *Command) e
 	if err == nil && e.refused != nil {
 		err = cli.Incomplete("queues or tags are missing, because the service denied access to them")
 	}
+	if err == nil && e.lacksTokens {
+		err = cli.Incomplete("tokens are missing, because the service shows a URL only to a key that may set it")
+	}
 	return err
 }
 

@@ -30,6 +30,8 @@ type queueExport struct {
 	warnings       map[string][]string // with the names of the queues that each is about
 	// hidesURLs says that the export must have no tokens (tokens.go).
 	hidesURLs bool
+	// lacksTokens says that the export should have tokens, but the service has hidden some.
+	lacksTokens bool
 	// refused is the last error by which the service refused to show a queue or its tags, nil if there was none.
 	refused error
 }

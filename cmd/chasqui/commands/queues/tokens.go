@@ -23,15 +23,17 @@ import (
 //	https://shop.example.org/****
 //	https://shop.example.org/****#5f3a9c01    if the topic has several subscribers on that server
 
-const hiddenURLWarning = "their URLs may have tokens, and are hidden. To apply the file to another service, write the " +
-	"URLs into it, or export with --with-tokens"
+const hiddenURLWarning = "their URLs may have tokens, and are hidden. To apply the file to another service, " +
+	"write the URLs into it, or export with --with-tokens"
 
 // hidePushURLs redacts the URLs of the exported queues.
 func (e *queueExport) hidePushURLs() {
-	if !e.hidesURLs {
-		return
-	}
 	for _, q := range e.exported {
+		if !e.hidesURLs {
+			e.lacksTokens = e.lacksTokens || catalog.IsRedactedURL(q.Attributes[pushAttribute]) ||
+				catalog.IsRedactedURL(q.Tags[catalog.PushURLTag])
+			continue
+		}
 		hidAttribute := redactValue(q.Attributes, pushAttribute)
 		hidTag := redactValue(q.Tags, catalog.PushURLTag)
 		if hidAttribute || hidTag {
@@ -51,6 +53,8 @@ func redactValue(values map[string]string, key string) bool {
 // hideSubscribers redacts the URLs in an exported topic, which has the present subscriptions in the same order.
 func (e *queueExport) hideSubscribers(topic *queuefile.Topic, present []topics.Subscription) {
 	if !e.hidesURLs {
+		isHidden := func(one topics.Subscription) bool { return catalog.IsRedactedURL(one.Subscriber) }
+		e.lacksTokens = e.lacksTokens || slices.ContainsFunc(present, isHidden)
 		return
 	}
 	onServer := map[string]int{}

@@ -16,7 +16,7 @@ type setSubscriptionCommand struct {
 	FilterBody   string `help:"Filter policy for message bodies, as JSON or as a file name." placeholder:"JSON|FILE" xor:"filter"`
 	NoFilter     bool   `help:"Deliver all messages." xor:"filter"`
 	DeadLetter   string `help:"Queue for messages that cannot be delivered. It is created if it does not exist." placeholder:"QUEUE" complete:"queue" xor:"dead"`
-	NoDeadLetter bool   `help:"Drop messages that cannot be delivered." xor:"dead"`
+	NoDeadLetter bool   `help:"Remove the dead-letter queue of the subscription." xor:"dead"`
 }
 
 // Help is shown by chasqui topic set-subscription --help.
