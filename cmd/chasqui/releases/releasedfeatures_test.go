@@ -32,6 +32,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/drill"
+	"chasqui/metadata"
 	"chasqui/node/level"
 	"chasqui/node/nodetest"
 	"chasqui/sim/scenario"
@@ -148,7 +149,7 @@ func replayFeatures(d *drill.Drill, release scenario.Release, name, archive stri
 func checkFeatures(d *drill.Drill, c featureClient, log *nodetest.Output) {
 	f := c.features
 	awaitNewestLevel(d)
-	requireReported(d.T, "settings", f.Settings, c.settings())
+	requireReported(d.T, "settings", f.Settings, withoutEncryptionOfURLs(d.T, c.settings()))
 	c.deleteInFlight()
 	c.retrySends()
 	requireReported(d.T, "messages", f.Messages, c.drainAll())
@@ -352,6 +353,24 @@ func requireReported(t *testing.T, name string, release, current any) {
 		}
 	}
 	compare(name, genericJSON(t, release), genericJSON(t, current))
+}
+
+// withoutEncryptionOfURLs removes the last events of the audit trail if the upgrade has encrypted a push URL in them.
+func withoutEncryptionOfURLs(t *testing.T, settings map[string]any) map[string]any {
+	text, hasTrail := settings["audit"].(json.RawMessage)
+	if !hasTrail {
+		return settings
+	}
+	var trail struct{ Records []metadata.EventRecord }
+	require.NoError(t, json.Unmarshal(text, &trail))
+	for _, last := range slices.Backward(trail.Records) {
+		if last.UserIdentity.Type != "Service" || last.RequestParameters["PushUrl"] == "" {
+			break
+		}
+		trail.Records = trail.Records[:len(trail.Records)-1]
+	}
+	settings["audit"] = trail
+	return settings
 }
 
 // genericJSON converts a value to maps, slices, strings and numbers.

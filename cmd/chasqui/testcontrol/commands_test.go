@@ -37,7 +37,8 @@ func TestRelativeTimesCountBackFromTheAdvancedTime(t *testing.T) {
 			require.Contains(s, older, " early", command)
 			require.NotContains(s, older, " late", command)
 		}
-		require.Contains(s, s.Run("msg replay kept --dry-run --again --until "+middle.Format(time.RFC3339)), "found 1 ")
+		before := middle.Add(-time.Second).Format(time.RFC3339) // --until includes the whole second
+		require.Contains(s, s.Run("msg replay kept --dry-run --again --until "+before), "found 1 ")
 
 		for _, to := range []string{"90m", middle.Add(-time.Minute).Format(time.RFC3339)} {
 			s.Run("log seek reader --to " + to)
