@@ -67,9 +67,10 @@ func TestDecodeEveryAction(t *testing.T) {
 			"AttributeNames":["A"],"MessageSystemAttributeNames":["B"],"MessageAttributeNames":["c.*"],"ReceiveRequestAttemptId":"r"}`,
 			&ReceiveMessageRequest{QueueURL: "u", MaxNumberOfMessages: Some[int64](2), VisibilityTimeout: Some[int64](0),
 				SystemAttributeNames: []string{"A", "B"}, MessageAttributeNames: []string{"c.*"}, AttemptID: Some("r")}},
-		"DeleteMessage": {`{"QueueUrl":"u","ReceiptHandle":"h"}`, &DeleteMessageRequest{"u", DeleteEntry{"", "h"}}},
+		"DeleteMessage": {`{"QueueUrl":"u","ReceiptHandle":"h"}`,
+			&DeleteMessageRequest{"u", DeleteEntry{ReceiptHandle: "h"}}},
 		"DeleteMessageBatch": {`{"QueueUrl":"u","Entries":[{"Id":"1","ReceiptHandle":"h"}]}`,
-			&DeleteMessageBatchRequest{"u", []DeleteEntry{{"1", "h"}}}},
+			&DeleteMessageBatchRequest{"u", []DeleteEntry{{ID: "1", ReceiptHandle: "h"}}}},
 		"ChangeMessageVisibility": {`{"QueueUrl":"u","ReceiptHandle":"h","VisibilityTimeout":3}`,
 			&ChangeMessageVisibilityRequest{"u", VisibilityEntry{
 				ID: "", ReceiptHandle: "h", VisibilityTimeout: Some[int64](3)}}},

@@ -18,6 +18,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/metadata/catalog"
 )
@@ -414,6 +415,7 @@ func TestAPauseRepeatsNoForwardedMessage(t *testing.T) {
 				if fault == "no answer" {
 					panic(http.ErrAbortHandler)
 				}
+				response.Header().Set(protocol.OutcomeHeader, string(answer.Outcome))
 				http.Error(response, `{"message":"`+answer.Message+`"}`, http.StatusServiceUnavailable)
 				return true
 			}
