@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -180,8 +181,10 @@ func TestAnExportSaysThatItLeavesOutKeptMessages(t *testing.T) {
 		d.Stop("alone")
 
 		for _, source := range []string{"monday", "data"} {
-			require.Regexp(d, `pay +0 +3 (?s:.*)left out 3 deleted messages`, d.Run("export "+source+" of-"+source))
-			require.Regexp(d, `"kept": ?3`, d.Run("export "+source+" - --queue pay -o json"))
+			require.Regexp(d, `pay +0 +3 (?s:.*)left out 3 deleted messages`, d.Said("export "+source+" of-"+source))
+			require.Regexp(d, `"kept": ?3`, d.Said("export "+source+" - --queue pay -o json"))
+			err := d.Execute(d.Context(), "export "+source+" - --queue pay", io.Discard, io.Discard)
+			require.ErrorIs(d, err, cli.Reported(cli.ExitIncomplete))
 			require.NotContains(d, d.Run("export "+source+" - --queue steady"), "left out")
 		}
 	})

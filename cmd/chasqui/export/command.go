@@ -72,7 +72,8 @@ lack the queue. If the write or the only snapshot with an account's data key is 
 be decrypted. In that case, pass any older copy of the data directory with --catalog.
 
 The deleted messages that a queue keeps, and the failed deliveries of a subscription, are not exported. The column KEPT
-counts them. To get them back, restore the backup or start the hosts, and run "chasqui msg replay".
+counts them, and the exit code is then 8. To get them back, restore the backup or start the hosts, and run "chasqui msg
+replay".
 
 The exit code is 1 if something is damaged or cannot be decrypted. The files then contain what could be recovered.
 
@@ -250,6 +251,8 @@ func tell(c *Command, g *cli.Global, e *exporter) error {
 	var incomplete error
 	if sealed+len(e.damaged) > 0 {
 		incomplete = cli.Reported(cli.ExitFailed)
+	} else if kept > 0 {
+		incomplete = cli.Reported(cli.ExitIncomplete)
 	}
 	summary, lack := g.Stdout, "messages may be missing, and other hosts may have them (--also):"
 	if e.stdout != nil {

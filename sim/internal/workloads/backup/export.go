@@ -35,11 +35,21 @@ type export struct {
 	sound bool
 	// Damaged and Queues are from the output.
 	Damaged []string
-	Queues  []struct {
-		Account, Queue, File string
-		Messages, Sealed     int
+	Queues  []exportedQueue
+	files   map[string][]byte
+}
+
+type exportedQueue struct {
+	Account, Queue, File   string
+	Messages, Sealed, Kept int
+}
+
+// hasRightCode reports whether the exit code agrees with the output about kept messages, which an export leaves out.
+func (e *export) hasRightCode() bool {
+	if slices.ContainsFunc(e.Queues, func(q exportedQueue) bool { return q.Kept > 0 }) {
+		return e.end.Code == cluster.ExitIncomplete || e.end.Code == cluster.ExitError
 	}
-	files map[string][]byte
+	return e.end.Code <= cluster.ExitError
 }
 
 // Export runs "chasqui export" on copies of the data folders, and checks its files.
@@ -131,7 +141,7 @@ func (w *Export) compare(e *export) {
 		return // the cluster may not have been founded yet
 	}
 	_, text, _ := strings.Cut("\n"+e.end.Said, "\n{\n")
-	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || e.end.Code > cluster.ExitError {
+	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || !e.hasRightCode() {
 		wrong("the command exits with code %d: %s", e.end.Code, cluster.Excerpt(e.end.Said))
 		return
 	}
