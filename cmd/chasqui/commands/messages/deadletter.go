@@ -293,6 +293,9 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 			"or if you have no permission to publish to its topic", line.left(c.Queue))
 	}
 	if line.Status == taskCompleted {
+		if c.toSubscription() {
+			line.ToMove = nil // it also counts the dead letters of other topics, which are meant to stay
+		}
 		return line.skippedInvisible(c.Queue, before, connection.Total(ctx, url))
 	}
 	return line.left(c.Queue)
