@@ -71,8 +71,8 @@ var allowances = []allowance{
 	{topicAtMostOnce, "topic-at-most-once", arrives, "docs/topics.md#failed-deliveries",
 		"an `atMostOnce` queue that may have got them"},
 	// A message whose subscription gets its dead letters back. It can fail again, and only an envelope keeps its ID.
-	{redriven, "redriven", once, "docs/topics.md#failed-deliveries",
-		"sends them to it"},
+	{redriven, "redriven", once, "docs/topics.md#with-a-dead-letter-queue",
+		"sends the dead letters to it"},
 	// A message for a remote standard queue, if an answer was lost or the message has met a fault.
 	{forwardRepeat, "forward-repeat", once, "docs/push.md#forward-to-a-remote-queue",
 		"If the response is lost, chasqui sends the message again"},
@@ -80,8 +80,8 @@ var allowances = []allowance{
 	{Purged, "purged", everything, "docs/sqs-behaviour.md#other-queue-actions",
 		"deletes visible, delayed and in-flight messages, and forgets deduplication IDs"},
 	// A message in a deleted queue, or on its way there without a dead-letter queue.
-	{DeletedQueue, "deleted-queue", everything, "docs/topics.md#failed-deliveries",
-		"Without a dead-letter queue these messages are lost"},
+	{DeletedQueue, "deleted-queue", everything, "docs/topics.md#a-deleted-subscriber",
+		"A standard topic counts its messages as lost"},
 	// A message that is older than the present subscription.
 	{Resubscribed, "resubscribed", everything, "DESIGN.md#guarantees",
 		"each subscription that existed before the message"},
