@@ -20,6 +20,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/drill"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/services/webhook"
 )
 
@@ -346,4 +347,14 @@ func TestACommandCannotForgetToAsk(t *testing.T) {
 	require.ErrorContains(t, err, "the request was not sent")
 	err = c.Change(t.Context(), *drill.URL("orders"), map[string]string{"MessageRetentionPeriod": "60"}, nil)
 	require.ErrorContains(t, err, "the request was not sent")
+}
+
+func TestAScriptIsToldToRetryIfTheFactsAreUnavailable(t *testing.T) {
+	server := httptest.NewServer(nil)
+	server.Close()
+	service := access.Service{Endpoint: server.URL, Region: "r", AccessKey: "a", SecretKey: "a"}
+	change := consequence.Change{Action: "DeleteQueue", Target: server.URL + "/" + drill.Account + "/orders"}
+	err := service.Connect(0).Confirm(t.Context(), new(cli.Global), "json", false, change)
+	require.ErrorContains(t, err, "add --yes to confirm, or try again")
+	require.Equal(t, cli.ExitUnavailable, cli.ExitCode(err, 0))
 }

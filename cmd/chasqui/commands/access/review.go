@@ -24,9 +24,13 @@ import (
 // yes is set. output is the command's format of output.
 func (c *Connection) Confirm(ctx context.Context, g *cli.Global, output string, yes bool,
 	changes ...consequence.Change) error {
-	err := Confirm(ctx, g, c.Facts(), output, yes, changes...)
-	if err == nil {
+	facts := c.Facts()
+	err := Confirm(ctx, g, facts, output, yes, changes...)
+	switch {
+	case err == nil:
 		c.SkipReview()
+	case cli.ExitCode(err, 0) == cli.ExitMisused && facts.Unavailable() != nil: // a later attempt may need no --yes
+		return cli.Unavailable("%w, or try again", err)
 	}
 	return err
 }
