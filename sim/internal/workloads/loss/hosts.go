@@ -160,6 +160,11 @@ func (l *loss) chooseHosts(fourth string) (ids []string) {
 	if at := slices.Index(ids, fourth); at >= 0 {
 		ids[1], ids[at] = ids[at], ids[1]
 	}
+	// The survivor must not have damage that shows only at its next start, or all three replicas would be lost.
+	hasIntactDisk := func(id string) bool { return id != fourth && isIntact(l.Cluster.Resolve([]string{id})[0]) }
+	if intact := slices.IndexFunc(ids, hasIntactDisk); intact >= 0 && !hasIntactDisk(ids[2]) {
+		ids[2], ids[intact] = ids[intact], ids[2]
+	}
 	return ids
 }
 
