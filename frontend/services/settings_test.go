@@ -78,6 +78,9 @@ func TestAnySettingsWorkOrAreRefused(t *testing.T) {
 			send(body)
 			s.Receive(url, "WaitTimeSeconds", 0)
 		}
+		if fifo && s.Attribute(url, "ChasquiPartitions") != "1" {
+			delete(usual, "DeduplicationScope") // several partitions reject its default
+		}
 		s.OK("SetQueueAttributes", document{"QueueUrl": url, "Attributes": usual})
 		s.OK("PurgeQueue", document{"QueueUrl": url})
 		send("c")
