@@ -67,10 +67,10 @@ func TestABadDeployIsFoundAndUndone(t *testing.T) {
 	deleted := s.consume(shopOrders + 1)
 
 	publishedID := regexp.MustCompile(`[0-9a-f-]{36}`).FindString(published)
-	require.Regexp(t, `payments.fifo.*deleted.*user billing`, s.as("support", "msg trace orders.fifo "+publishedID))
+	require.Regexp(t, `payments.fifo.*deleted.*user billing`, s.trace("msg trace orders.fifo "+publishedID))
 	trace := s.manual("monitoring.md", "chasqui msg trace orders order=")
 	require.Regexp(t, `payments.fifo.*deleted.*user billing`,
-		s.as("support", strings.Replace(trace, "orders", "payments.fifo", 1)))
+		s.trace(strings.Replace(trace, "orders", "payments.fifo", 1)))
 	require.Contains(t, s.as("support", s.manual("deleted-messages.md", "chasqui msg peek")), "user billing")
 
 	replay := strings.Replace(s.manual("deleted-messages.md", "chasqui msg replay"), "--rate 100", "--rate 20000", 1)
@@ -128,6 +128,15 @@ func (s *shop) words(user, command string) []string {
 
 // as runs a command with nothing but the access key of a user.
 func (s *shop) as(user, command string) string { return done(s.t, s.c, "", s.words(user, command)...) }
+
+// trace runs "msg trace" as support. The hosts have forgotten the first of so many events, which makes it incomplete.
+func (s *shop) trace(command string) string {
+	output, err := operator(s.t, s.c, "", s.words("support", command)...)
+	require.EqualError(s.t, err, "exit status 8")
+	require.Equal(s.t, 1, strings.Count(output, "not searched:"), output)
+	require.Contains(s.t, output, "not searched: the history until")
+	return output
+}
 
 // leader returns the index of the machine that leads the only slot.
 func (s *shop) leader() (index int) {

@@ -57,8 +57,5 @@ func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 		"topic show heard", "usage", "audit", "account ls"} {
 		assert.NotRegexp(t, "too old|msgpack", run(released, line), line)
 	}
-	// The changelog says that a peek needs the new command. The old one must fail, and say so.
-	said, err := try(released, "msg peek dead")
-	assert.Error(t, err)
-	assert.Contains(t, said, "this chasqui command is older than the frontend")
+	assert.Contains(t, run(released, "msg peek dead"), "not deleted by a client")
 }
