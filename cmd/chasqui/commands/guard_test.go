@@ -136,7 +136,8 @@ queues:
   jobs: {deletionProtection: true, chasquiPaused: true, sqsManagedSseEnabled: true, dlq: dead,
     pushUrl: "http://127.0.0.9:8080/new", tags: {open: "no"}}
 topics:
-  news: {chasquiWebhookSecret: the-new-secret-of-news, tags: {open: "no"}, subscriptions: {filtered: {filter: {a: [b]}}}}
+  news: {chasquiWebhookSecret: the-new-secret-of-news, tags: {open: "no"},
+    subscriptions: {filtered: {filter: {a: [b]}}}}
   closed: {chasquiWebhookSecret: ""}`)
 		d.Run("queue apply revoked.yaml --prune")
 		d.Run("queue set partner Policy=")
@@ -201,6 +202,19 @@ func TestTheRemovalOfASubscriptionAsksAboutItsFailedDeliveries(t *testing.T) {
 			asks(d, command+elsewhere, "erase the failed messages that topic news keeps")
 		}
 		d.Run("topic unsubscribe news orders")
+	})
+}
+
+func TestSetSubscriptionAsksAboutAShortLivedDeadLetterQueue(t *testing.T) {
+	drill.Run(t, "", func(d *drill.Drill) {
+		startQuietDev(d, "")
+		d.Write("safe.yaml", safeFile)
+		d.Run("queue apply safe.yaml")
+		const command = "topic set-subscription news mail --dead-letter "
+		before := d.Run("queue export")
+		asks(d, command+"short", "would expire in short after 1h")
+		require.Equal(d, before, d.Run("queue export"))
+		runAll(d, command+"short --yes", command+"empty", command+"new")
 	})
 }
 

@@ -130,6 +130,11 @@ func (one *Subscription) ChangeTo(next *queuefile.Subscription) consequence.Chan
 	if next.OfBody {
 		wanted.FilterScope = scopeOfBodies
 	}
+	return one.changeInto(wanted)
+}
+
+// changeInto returns the change that gives a subscription the settings of another one.
+func (one *Subscription) changeInto(wanted *Subscription) consequence.Change {
 	is, shall := one.attributes(), wanted.attributes()
 	change := consequence.Change{
 		Action: "SetSubscriptionAttributes", Target: one.ARN, Before: is, Attributes: map[string]string{},

@@ -2,6 +2,7 @@ package topics
 
 import (
 	"cmp"
+	"context"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -17,6 +18,7 @@ type setSubscriptionCommand struct {
 	NoFilter     bool   `help:"Deliver all messages." xor:"filter"`
 	DeadLetter   string `help:"Queue for messages that cannot be delivered. It is created if it does not exist." placeholder:"QUEUE" complete:"queue" xor:"dead"`
 	NoDeadLetter bool   `help:"Remove the dead-letter queue of the subscription." xor:"dead"`
+	Yes          bool   `help:"Do not ask for confirmation if the change may lose messages."`
 }
 
 // Help is shown by chasqui topic set-subscription --help.
@@ -35,7 +37,7 @@ Examples:
 
 // Run changes the named settings of a subscription.
 func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
-	if *c == (setSubscriptionCommand{Topic: c.Topic, Subscriber: c.Subscriber}) {
+	if *c == (setSubscriptionCommand{Topic: c.Topic, Subscriber: c.Subscriber, Yes: c.Yes}) {
 		return cli.Misused("nothing to change: specify --raw, --filter, --filter-body, --dead-letter, --no-raw, " +
 			"--no-filter or --no-dead-letter")
 	}
@@ -43,8 +45,7 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
+	ctx := context.Background() // Ctrl-C ends the process here: nothing has been changed
 	connection := t.Connect(0)
 	topic, err := topicMeant(ctx, connection, c.Topic)
 	if err != nil {
@@ -62,6 +63,12 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
+	wanted := c.applyTo(*one, filter, deadLetter)
+	if err := connection.Confirm(ctx, g, t.Output, c.Yes, one.changeInto(wanted)); err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
 	queues.dryRun = func() error { return tryChange(ctx, connection, c.applyTo(*one, filter, deadLetter)) }
 	const keepsSubscriber = ""
 	err = queues.run(ctx, keepsSubscriber, &deadLetter, func() error {
