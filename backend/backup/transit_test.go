@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
-	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,29 +14,17 @@ import (
 
 const transitSource, transitTarget = "dead.fifo", "orders.fifo"
 
-// inspectQueue executes a scan or a take.
-func (c *cluster) inspectQueue(action, name string, request, result any) {
-	c.t.Helper()
-	text, err := json.Marshal(request)
-	require.NoError(c.t, err)
-	status, answer := c.try(root, action, name, document{"Request": string(text)})
-	require.Equal(c.t, http.StatusOK, status, answer)
-	var response struct{ Result string }
-	require.NoError(c.t, json.Unmarshal([]byte(answer), &response))
-	require.NoError(c.t, json.Unmarshal([]byte(response.Result), result))
-}
-
 // takeOldest takes the oldest messages of a queue that are in the state of the take.
 func (c *cluster) takeOldest(name string, count int, take peek.Take) {
 	c.t.Helper()
 	var page peek.Page
-	c.inspectQueue(protocol.ScanAction, name, peek.Scan{Filter: peek.Filter{State: take.State}, Limit: count}, &page)
+	c.inspect(protocol.ScanAction, name, peek.Scan{Filter: peek.Filter{State: take.State}, Limit: count}, &page)
 	require.Len(c.t, page.Messages, count)
 	for _, m := range page.Messages {
 		take.Addresses = append(take.Addresses, m.Address)
 	}
 	var taken peek.Taken
-	c.inspectQueue(protocol.TakeAction, name, take, &taken)
+	c.inspect(protocol.TakeAction, name, take, &taken)
 	for _, outcome := range taken.Outcomes {
 		require.Equal(c.t, peek.Done, outcome.Status, outcome.Reason)
 	}

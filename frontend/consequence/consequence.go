@@ -2,11 +2,11 @@
 //
 //   - Commands and the web console ask a person before a change that [Consequence.NeedsConfirmation].
 //   - A server that starts with a file of queues applies no change that has any consequence, because the file may be
-//     outdated, and nobody can be asked.
+//     outdated, and a server cannot ask for confirmation.
 //   - Deletion protection rejects the takes that [ErasesKept], and the changes that catalog.Attributes.ShortenedBy
 //     names. That rule is in the catalog, because it is part of a state machine.
 //
-// The plain API asks nobody, as at AWS.
+// The plain API needs no confirmation, as at AWS.
 //
 // A [Review] reads the facts that it needs through the APIs of SQS and SNS, so it also works against other services.
 // A fact that it cannot read is assumed to be the worst.

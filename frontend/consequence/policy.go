@@ -109,7 +109,8 @@ func (q *queueChange) ofBarredTopics(ctx context.Context) []Consequence {
 	}
 	var tags map[string]string
 	if ReadsTags(q.before.Policy + q.after.Policy) {
-		if tags, err = q.review.queueTags(ctx, q.url); err != nil {
+		tags, err = q.review.queueTags(ctx, q.url)
+		if err != nil {
 			return unknown(err)
 		}
 	}

@@ -65,7 +65,8 @@ func (r *Review) ofSNSSettings(ctx context.Context, change *Change,
 	shown = change.Before
 	if shown == nil {
 		var err error
-		if shown, err = r.snsAttributes(ctx, change.Target, ""); errors.Is(err, ErrNotFound) {
+		shown, err = r.snsAttributes(ctx, change.Target, "")
+		if errors.Is(err, ErrNotFound) {
 			return nil, nil
 		}
 	}
@@ -117,7 +118,8 @@ func (t *topicChange) ofArchive(context.Context) []Consequence {
 		t.name)
 }
 
-// archiveSeconds returns how long an ArchivePolicy keeps messages, which is 0 for none.
+// archiveSeconds returns how long an ArchivePolicy keeps messages, which is 0 for none. The layers do not let this
+// package call sns.ParseArchivePolicy.
 func archiveSeconds(policy string) (seconds int, isValid bool) {
 	var parsed struct{ MessageRetentionPeriod json.RawMessage } // a number, or a string with one
 	if json.Unmarshal([]byte(cmp.Or(policy, "{}")), &parsed) != nil {

@@ -17,6 +17,5 @@
 //
 // Reading order: decide.go (the order of the rules), statement.go (one statement against one request), condition.go,
 // pattern.go (wildcards and variables), parse.go, refusal.go (what a new policy must not have), with accounts.go,
-// actions.go, arn.go
-// and keys.go.
+// actions.go, arn.go and keys.go.
 package policy

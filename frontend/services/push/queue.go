@@ -42,7 +42,7 @@ type queue struct {
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
 	failed   chan struct{} // has room for one: a subscription has kept a failed delivery
 	next     time.Time     // when a subscriber with a limited rate may get more; only run uses it
-	sealAt   time.Time     // when sealPassword may try again; only run uses it
+	sealAt   time.Time     // when sealSecrets may try again; only run uses it
 	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
 	overdue bool
 	// backlogged says that the last receive got the whole batch that it asked for (backlog.go); only run uses it.

@@ -309,7 +309,8 @@ func (l *redriveLine) skippedInvisible(queue string, before access.Counts, now i
 		n, _ := strconv.Atoi(invisible) // which the service has written
 		left += n
 	}
-	if left = min(left, now); left == 0 {
+	left = min(left, now)
+	if left == 0 {
 		return nil
 	}
 	return cli.Incomplete("%s left in %s, because a redrive moves only what a consumer could receive; run it again "+

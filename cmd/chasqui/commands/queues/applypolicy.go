@@ -31,7 +31,8 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		q.guarded = q.policies.Attributes[policyAttribute] != ""
 		at := slices.IndexFunc(q.Changes, func(d queuefile.Difference) bool { return d.What == policyAttribute })
 		present := q.read[policyAttribute]
-		if q.retagged = at < 0 && len(q.left.Tags) > 0 && consequence.ReadsTags(present); q.retagged {
+		q.retagged = at < 0 && len(q.left.Tags) > 0 && consequence.ReadsTags(present)
+		if q.retagged {
 			at = len(q.Changes)
 			q.Changes = append(q.Changes, queuefile.Difference{What: policyAttribute, From: present, To: present})
 		}

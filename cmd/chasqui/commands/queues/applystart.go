@@ -15,9 +15,9 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Start applies a file for a starting server. The file may be older than a change of an operator, and nobody can be
-// asked. So a start leaves out each difference of an existing queue or topic that has any consequence, even if there
-// are no messages at the moment.
+// Start applies a file for a starting server. The file may be older than a change of an operator, and a server cannot
+// ask for confirmation. So a start leaves out each difference of an existing queue or topic that has any consequence,
+// even if there are no messages at the moment.
 //
 // All attempts of one start share a Start, so that they can complete what an earlier attempt has created. Its
 // unexported methods allow everything if it is nil.

@@ -35,7 +35,8 @@ func (p *plan) applyTopic(
 	if dryRun {
 		err = p.checkSubscriptions(ctx, declared, present, mode)
 	} else if t.State == stateCreate {
-		if arn, given, err = createTopic(ctx, c, declared, arns); err == nil {
+		arn, given, err = createTopic(ctx, c, declared, arns)
+		if err == nil {
 			t.State = stateCreated
 		}
 	}

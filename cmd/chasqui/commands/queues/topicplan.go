@@ -61,7 +61,8 @@ func (p *plan) visitTopics(ctx context.Context, mode applyMode, silent bool, isD
 		}
 		if !isListed {
 			var err error
-			if arns, err = topics.All(ctx, p.connection); err != nil {
+			arns, err = topics.All(ctx, p.connection)
+			if err != nil {
 				return err
 			}
 			isListed = true
@@ -182,7 +183,8 @@ func undoCreation(ctx context.Context, c *access.Connection, declared *queuefile
 		}
 	}
 	if err == nil {
-		if _, err = c.Topics.DeleteTopic(ctx, &sns.DeleteTopicInput{TopicArn: &t.arn}); err != nil {
+		_, err = c.Topics.DeleteTopic(ctx, &sns.DeleteTopicInput{TopicArn: &t.arn})
+		if err != nil {
 			err = c.Explain("delete topic "+t.Name, err)
 		}
 	}

@@ -78,7 +78,7 @@ const conflictsMax = 10;
 const loadQueue = (topic, name) => load(`queue?${new URLSearchParams({ account: topic.account, name })}`);
 const arnOf = async (topic, name) => (await loadQueue(topic, name)).attributes.QueueArn;
 
-// setPolicy adds a statement, or takes it back before any subscription needs it. So nobody has to confirm that.
+// setPolicy adds a statement, or takes it back before any subscription needs it. That needs no confirmation.
 function setPolicy(queue, Policy) {
   const { account, headers } = ifUnchanged(queue, 'Policy');
   return act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, { account, headers: { ...headers, 'Chasqui-Accept': queue.name } });

@@ -159,7 +159,8 @@ const movesWeight = 10
 func (w *Backups) partitionsWithMoves(b *savedBackup) int {
 	text, err := w.Cluster.BackupOperator().Member.Files.Get(b.name + "/manifest.json")
 	var manifest struct{ Arrived []struct{} }
-	if err = errors.Join(err, json.Unmarshal(text, &manifest)); err != nil {
+	err = errors.Join(err, json.Unmarshal(text, &manifest))
+	if err != nil {
 		w.World.Fail(fmt.Errorf("read the manifest of %s: %w", b.name, err))
 	}
 	return len(manifest.Arrived)

@@ -51,7 +51,8 @@ func (l *Liveness) stallAMove() {
 	if !l.holds(outcome.RuleServes, err) || queues == nil {
 		return
 	}
-	if o = l.findOutage(o.healthy, o.unavailable); o == nil { // the leader has changed
+	o = l.findOutage(o.healthy, o.unavailable)
+	if o == nil { // the leader has changed
 		return
 	}
 
