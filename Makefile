@@ -45,32 +45,14 @@ run: build ## build, then run the whole system in one process on 127.0.0.1:9324
 	bin/chasqui dev
 
 quick: ## run the fast tests, in less than a minute
-	go test -short $$(go list ./... | grep -v -e /chaos -e /cmd -e /replication -e /sim)
+	@.ci/test quick
 
-# COUNTED prints what go test says of $$packages, with "n of m" behind each one that is ok. It fails unless all of them
-# are: a pipe hides the exit code of go test.
-COUNTED = 2>&1 | { ok=0; all=$$(echo "$$packages" | wc -l); while IFS= read -r line; do \
-	case "$$line" in "ok  "*|"?   "*) ok=$$((ok + 1)); line="$$line	$$ok of $$all";; esac; printf '%s\n' "$$line"; done; [ $$ok = $$all ]; }
-
-# DRILLED are the packages whose tests run the whole program with package drill, the longest first.
-DRILLED := $(addprefix cmd/chasqui/,commands daemon app status releases export)
-
-# Property tests draw the same cases each time here, and new ones in "make test-all".
-test: export RAPID_SEED ?= 1
+# The build comes first, because two go commands at the same time would both compile the product.
 test: build ## test every package, and a cluster of processes that loses a host: several minutes the first time, then less
-	@# The build comes first, because two go commands at the same time would both compile the product.
-	@# The packages that wait longest go on beside the others, which have what they leave. Then comes the cluster by
-	@# itself, because its test measures how soon it is back; never from the cache, which does not see the binary.
-	@packages=$$(go list ./...); { nice go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 \
-	$$(echo "$$packages" | grep -vx -e chasqui/chaos $(DRILLED:%=-e chasqui/%)) & \
-	go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 $(DRILLED:%=./%); wait; \
-	go test -short -vet=off -timeout $(TIMEOUT) -count=1 -run TestKillsLoseNothing ./chaos; } $(COUNTED)
+	@TIMEOUT=$(TIMEOUT) .ci/test
 
 test-all: ## run the tests that "make test" skips or shortens: simulations, injected bugs, and clusters with larger failures
-	@# Clusters of processes mostly wait. So four go on at a time, and the simulator beside them has what they leave.
-	@packages=$$($(MAKE) -s shortened); \
-	{ nice -n 19 go test -vet=off -timeout $(TIMEOUT) $$(echo "$$packages" | grep -vx chasqui/chaos) & \
-	go test -vet=off -timeout $(TIMEOUT) -count=1 -parallel 4 ./chaos; wait; } $(COUNTED)
+	@TIMEOUT=$(TIMEOUT) .ci/test all
 
 # The packages with tests that -short leaves out or shortens, or to which "make test" gives a fixed seed.
 shortened:
