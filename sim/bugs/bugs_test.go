@@ -19,29 +19,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/linearizability"
 )
 
 // moduleDir is the product's folder.
 const moduleDir = "../.."
-
-// otherRules are the rules that are not of package linearizability.
-var otherRules = []string{
-	"growth-ends",
-	"founded-together", "metadata-replaced", "one-leader-per-term", "equal-state", "journal-verifies", "drains",
-	"sends-again", "unexpected-exit", "impossible-answer", "metrics-true", "applied-alike", "calm-log", "no-storm",
-	"reservations-released",
-	"schedule-once", "one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", "miscounted", "consumers-true",
-	"sessions-trusted", "status-true", "deadlines-kept", "memory-released", "command-repeats", "command-works",
-	"may-stop-true", "views-true", "repair-works", "export-true", "past-true", "backed-up-once", "loss-bounded",
-	"loss-overcome", "replicas-placed", "stopped-host-leads", "majority-serves", "duties-move", "leaders-settle",
-	"replicas-catch-up", "hosts-ready", "earlier-refused", "level-rises", "indexes-true", "canary", "stolen-key",
-	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
-	"backup-remains", "backups-resume", "clock-returns",
-	"old-copy-stops", "adoption-keeps", "declared-queues-exist", "scanned-once", "taken-once",
-	"kept-once", "kept-survive", "replayed-once", "moves-independent",
-}
 
 func catalogue(t *testing.T) []Bug {
 	t.Helper()
@@ -51,19 +32,11 @@ func catalogue(t *testing.T) []Bug {
 }
 
 func TestTheCatalogue(t *testing.T) {
-	rules := slices.Clone(otherRules)
-	for _, rule := range slices.Concat(linearizability.Rules(), linearizability.AuditRules(),
-		linearizability.TrailRules()) {
-		rules = append(rules, string(rule))
-	}
 	noBugs := append(Aids(), NextVersion, WithoutCache, WithoutRateLimits, WithoutBulkheads, SmallFrontends)
 	for _, bug := range catalogue(t) {
 		require.Regexp(t, regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`), bug.Name)
 		require.Regexp(t, `\.$`, bug.Description, bug.Name)
 		require.Equal(t, slices.Contains(noBugs, bug.Name), bug.Aid(), "%s: only aids and variants have no rule", bug.Name)
-		for _, rule := range append(slices.Clone(bug.Also), bug.Rule) {
-			require.True(t, rule == "" || slices.Contains(rules, rule), "%s: there is no rule %q", bug.Name, rule)
-		}
 		named, err := Named(bug.Name)
 		require.NoError(t, err)
 		require.Equal(t, bug, named)
@@ -142,18 +115,19 @@ func plantBesideAids(aids *overlay, work string, bug *Bug) error {
 		_, err := Overlay(moduleDir, work, Aids()...)
 		return err
 	}
-	if !testing.Short() || len(bug.Compiles) > 0 {
+	if !testing.Short() {
 		_, err := Overlay(moduleDir, work, append(Aids(), bug.Name)...)
 		return err
 	}
-	planted := *aids
-	planted.Replace, planted.workDir = maps.Clone(aids.Replace), work
-	for _, hunk := range bug.Hunks {
-		if err := planted.apply(hunk); err != nil {
-			return err
-		}
-	}
-	return nil
+	return aids.cloneInto(work).plant(bug)
+}
+
+// cloneInto returns a copy of the overlay that writes its further changes to another directory.
+func (o *overlay) cloneInto(workDir string) *overlay {
+	clone := *o
+	clone.Replace = maps.Clone(o.Replace)
+	clone.workDir = workDir
+	return &clone
 }
 
 // packages returns the packages that bugs change.

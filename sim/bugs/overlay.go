@@ -63,20 +63,27 @@ func newOverlay(moduleDir, workDir string, names []string) (o *overlay, err erro
 		if err != nil {
 			return nil, err
 		}
-		for _, hunk := range bug.Hunks {
-			if err := o.apply(hunk); err != nil {
-				return nil, fmt.Errorf("bug %s: %w", name, err)
-			}
-		}
-		for _, file := range bug.Compiles {
-			test := filepath.Join(o.moduleDir, filepath.FromSlash(file))
-			if _, err := os.Stat(test); err != nil {
-				return nil, fmt.Errorf("bug %s: %w", name, err)
-			}
-			o.Replace[strings.TrimSuffix(test, "_test.go")+"_of_tests.go"] = test
+		if err := o.plant(&bug); err != nil {
+			return nil, fmt.Errorf("bug %s: %w", name, err)
 		}
 	}
 	return o, nil
+}
+
+func (o *overlay) plant(bug *Bug) error {
+	for _, hunk := range bug.Hunks {
+		if err := o.apply(hunk); err != nil {
+			return err
+		}
+	}
+	for _, file := range bug.Compiles {
+		test := filepath.Join(o.moduleDir, filepath.FromSlash(file))
+		if _, err := os.Stat(test); err != nil {
+			return err
+		}
+		o.Replace[strings.TrimSuffix(test, "_test.go")+"_of_tests.go"] = test
+	}
+	return nil
 }
 
 func (o *overlay) apply(hunk Hunk) error {

@@ -14,18 +14,39 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/linearizability"
+	"chasqui/sim/bugs"
 )
 
 func TestEveryRuleHasWords(t *testing.T) {
-	rules := slices.Concat(rulesIn(t, ".."), rulesIn(t, "../../chaos"))
+	rules := slices.Concat(simulatorRules(t), rulesIn(t, "../../chaos"))
 	require.Subset(t, rules, []string{"drains", "hosts-ready", "journal-verifies"})
+	require.Empty(t, slices.DeleteFunc(rules, func(rule string) bool { return ruleWords[rule] != "" }),
+		"these rules need a text in sim/report/rules.go")
+	require.Contains(t, Promise("new-rule"), "new-rule")
+}
+
+// A hunt for a rule that was renamed would use all its CPU time, and then report that it has missed the bug.
+func TestInjectedBugsNameRulesThatExist(t *testing.T) {
+	rules := simulatorRules(t)
+	all, err := bugs.All()
+	require.NoError(t, err)
+	for _, bug := range all {
+		for _, rule := range bug.Rules() {
+			if rule != "" && !slices.Contains(rules, rule) {
+				t.Errorf("sim/bugs/patches/%s.patch names the rule %q, which no checker reports", bug.Name, rule)
+			}
+		}
+	}
+}
+
+// simulatorRules returns the rules that a run of the simulator can violate.
+func simulatorRules(t *testing.T) []string {
+	rules := append(rulesIn(t, ".."), string(linearizability.Miscounted))
 	for _, rule := range slices.Concat(linearizability.Rules(), linearizability.AuditRules(),
 		linearizability.TrailRules()) {
 		rules = append(rules, string(rule))
 	}
-	require.Empty(t, slices.DeleteFunc(rules, func(rule string) bool { return ruleWords[rule] != "" }),
-		"these rules need a text in sim/report/rules.go")
-	require.Contains(t, Promise("new-rule"), "new-rule")
+	return rules
 }
 
 // rulesIn finds the rules below a folder: constants whose names begin with "rule", and literals that are reported.
