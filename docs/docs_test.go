@@ -5,6 +5,7 @@ package docs
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -134,12 +135,13 @@ func TestLinkedFunctionsAreInTheirFiles(t *testing.T) {
 // TestNamesExist looks at what stands in backticks, and at drawings: files, folders, identifiers and make targets.
 func TestNamesExist(t *testing.T) {
 	tr := readTree(t)
-	makefile := read(t, "Makefile")
+	help, err := exec.Command("make", "--no-print-directory", "-C", root, "help").Output()
+	require.NoError(t, err)
 	for _, document := range tr.documents {
 		text := read(t, document)
 		for _, target := range targets.FindAllStringSubmatch(code(text), -1) {
-			if !strings.Contains(makefile, "\n"+target[1]+":") {
-				t.Errorf("%s names make %s, which the Makefile lacks", document, target[1])
+			if !strings.Contains(string(help), "\n  make "+target[1]+" ") {
+				t.Errorf("%s names make %s, which \"make help\" does not list", document, target[1])
 			}
 		}
 		for _, name := range namesIn(text) {

@@ -21,7 +21,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: "26"
-      - uses: mamba-org/setup-micromamba@v2 # the linters for Python come from conda-forge
+      - uses: mamba-org/setup-micromamba@v2 # shellcheck and the linters for Python come from conda-forge
       - run: sudo env "PATH=$PATH" .ci/run # as root, because it installs what it tries
       - run: sudo chown -R "$USER" . # only their owner can read data folders
         if: failure()

@@ -1,4 +1,4 @@
-# Every night: all that the gate leaves out, and three hours of new seeds. Keeps what fails.
+# Every night: all parts of .ci/long, and three hours of new seeds. Keeps what fails.
 name: nightly
 on:
   schedule:
@@ -13,8 +13,9 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: failures, parts: --except bugs containers, minutes: 240 }
+          - { name: failures, parts: --except bugs containers vulnerabilities, minutes: 240 }
           - { name: containers, parts: containers, minutes: 60 }
+          - { name: vulnerabilities, parts: vulnerabilities, minutes: 20 }
           - { name: missed-bugs, parts: bugs, minutes: 360 }
     timeout-minutes: ${{ matrix.minutes }}
     steps:

@@ -2,6 +2,7 @@ package bugs
 
 import (
 	"cmp"
+	_ "embed" // for goflags.txt
 	"errors"
 	"fmt"
 	"os"
@@ -15,9 +16,18 @@ import (
 // ForSimulator is the environment in which the go command builds for the simulator.
 var ForSimulator = []string{"GOOS=wasip1", "GOARCH=wasm"}
 
-// sharedFlags are the flags with which the Makefile compiles. With the same flags, builds share Go's build cache, and a
-// seed has the same binary whether or not make has started the simulator.
-func sharedFlags() []string { return []string{"-trimpath", "-gcflags=all=-dwarf=false"} }
+//go:embed goflags.txt
+var goFlags string
+
+// sharedFlags returns the flags with which the Makefile compiles too.
+func sharedFlags() (flags []string) {
+	for line := range strings.Lines(goFlags) {
+		if strings.HasPrefix(line, "-") {
+			flags = append(flags, strings.TrimSpace(line))
+		}
+	}
+	return flags
+}
 
 // Build builds the product for the simulator, that is for wasip1, with the Aids and with bugs planted: source is its
 // folder, workDir one for what Overlay writes, out the file to make. Errors come from Overlay or from the compiler.

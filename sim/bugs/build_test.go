@@ -1,7 +1,8 @@
 package bugs
 
 import (
-	"os"
+	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,9 +10,9 @@ import (
 
 // With other flags, the gate would compile the standard library and all dependencies once more.
 func TestBuildsUseTheFlagsOfTheMakefile(t *testing.T) {
-	text, err := os.ReadFile(moduleDir + "/Makefile")
+	t.Setenv("GOFLAGS", "")
+	flags, err := exec.Command("make", "-s", "-C", moduleDir, "goflags", "DEBUG=").Output()
 	require.NoError(t, err)
-	for _, flag := range sharedFlags() {
-		require.Regexp(t, "(?m)^SHARED_FLAGS := .*"+flag, string(text))
-	}
+	require.NotEmpty(t, sharedFlags())
+	require.Subset(t, strings.Fields(string(flags)), sharedFlags())
 }

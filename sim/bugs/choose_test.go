@@ -21,11 +21,11 @@ func TestTwoWeeksOfNightsHuntEachBugWithinTheTimeOfTheJob(t *testing.T) {
 	}
 	// In minutes of one core: the programs of all versions, and the program or the test of a bug.
 	const setup, build = 15, 2
-	hunt := number(".ci/long", `bugs --day "\$day" --cpu (\d+)m`)
+	hunt := number(".ci/bug-budgets.txt", `(?m)^day (\d+)m$`)
 	limit := number(".github/workflows/nightly.yml", `parts: bugs, minutes: (\d+)`)
 	modelBugs, err := InGroup("model")
 	require.NoError(t, err)
-	modelHunts := build + len(modelBugs)*number(".ci/long", `bugs --group model --porcupine --cpu (\d+)m`)
+	modelHunts := build + len(modelBugs)*number(".ci/bug-budgets.txt", `(?m)^model (\d+)m$`)
 	all, hunts := catalogue(t), map[string]int{}
 	for day := uint64(20_000); day < 20_014; day++ {
 		worst := setup + modelHunts

@@ -69,7 +69,7 @@
 //  1. Make the mistake in the product's source.
 //  2. Run git diff -U1 > sim/bugs/patches/NAME.patch, then git restore the source.
 //  3. Write the header above the diff.
-//  4. Run go test ./sim/bugs, which says what is wrong with the patch.
+//  4. Run go test -short -tags lint ./sim/bugs ./sim/report, which says what is wrong with the patch.
 //  5. Run make bugs BUGS=NAME to see whether the simulator finds the bug.
 //
 // # How to repair a patch
@@ -81,6 +81,9 @@
 //
 // If you change a line that a patch quotes, change it in the patch too. Lines of context that are not needed to find
 // the place can be left out.
+//
+// "make test" fails if a patch no longer fits, or names a test or a rule that does not exist. The gate also fails if a
+// patch fits but no longer compiles, for example because one of its new lines uses a name that has changed.
 //
 // # How bugs are planted
 //

@@ -73,13 +73,13 @@ func TestAChangedFormatHasALevelOfItsOwn(t *testing.T) {
 
 // TestTheSeedsOfTheGateMixVersions fails if a new release, or a change of the draws, leaves a version without a seed.
 func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
-	versions, features := drawnByList(t, ".ci/run", "seeds")
+	versions, features := drawnByList(t, "gate")
 	require.Subset(t, features, []string{"backups", "core", "catch-up", "still-leaders"})
 	last, _ := ReleaseOf(VersionPrevious)
 	ofGate := []string{"", VersionNext, last.Name()}
 	requireVersions(t, "the gate", versions, ofGate)
-	for _, array := range []string{"seeds", "small", "repeated"} {
-		drawn, _ := drawnByList(t, ".ci/run", array)
+	for _, list := range []string{"gate", "small", "repeated"} {
+		drawn, _ := drawnByList(t, list)
 		require.Subset(t, ofGate, drawn, "the gate builds only these versions")
 	}
 
@@ -89,22 +89,27 @@ func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 			earlier = append(earlier, release.Name())
 		}
 	}
-	versions, _ = drawnByList(t, ".ci/long", "release_seeds")
+	versions, _ = drawnByList(t, "releases")
 	requireVersions(t, ".ci/long releases", versions, earlier)
 }
 
 func TestTheSmallSeedsOfTheGateHaveRareFeatures(t *testing.T) {
-	_, features := drawnByList(t, ".ci/run", "small")
+	_, features := drawnByList(t, "small")
 	require.Subset(t, features, []string{"wrong-clock", "admin-tasks", "adoption", "declared-queues", "early-spill"})
 }
 
-// drawnByList returns the versions and features of the seeds in an array of a shell script.
-func drawnByList(t *testing.T, script, array string) (versions, features []string) {
-	text, err := os.ReadFile("../../" + script)
+// drawnByList returns the versions and features of the seeds in a list of .ci/seeds.txt.
+func drawnByList(t *testing.T, list string) (versions, features []string) {
+	text, err := os.ReadFile("../../.ci/seeds.txt")
 	require.NoError(t, err)
-	found := regexp.MustCompile(`(?m)^` + array + `=\(([\d\s]+)\)`).FindStringSubmatch(string(text))
-	require.NotNil(t, found, "%s has no array %s", script, array)
-	for _, word := range strings.Fields(found[1]) {
+	var seeds []string
+	for line := range strings.Lines(string(text)) {
+		if words := strings.Fields(line); len(words) > 0 && words[0] == list {
+			seeds = append(seeds, words[1:]...)
+		}
+	}
+	require.NotEmpty(t, seeds, ".ci/seeds.txt has no list %s", list)
+	for _, word := range seeds {
 		seed, err := strconv.ParseUint(word, 10, 64)
 		require.NoError(t, err)
 		s := Draw(seed)
