@@ -19,6 +19,7 @@ import (
 
 	"chasqui/chaos/procs"
 	"chasqui/node/level"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/bugs"
 )
 
@@ -110,8 +111,7 @@ func (u *upgrade) spare(programs ...string) (folder, address string, stop func()
 	require.NoError(u.t, err)
 	folder, stop = u.t.TempDir(), func() {}
 	require.NoError(u.t, os.WriteFile(filepath.Join(folder, "keyring"), keyring, 0o600))
-	address, err = procs.FreeAddress()
-	require.NoError(u.t, err)
+	address = ports.ForTest(u.t)
 	for _, program := range programs {
 		stop()
 		stop = u.startSpare(program, folder, address)
@@ -135,8 +135,7 @@ func (u *upgrade) step(name string, spare ...string) {
 	eventually(u.t, "the cluster is whole", func() bool { return isHealthy(u.t, u.cluster) })
 	folder, address, stop := u.spare(spare...)
 	defer func() { stop() }()
-	vip, err := procs.FreeAddress()
-	require.NoError(u.t, err)
+	vip := ports.ForTest(u.t)
 	values := map[string]string{"N": fmt.Sprint(u.steps), "SLOTS": fmt.Sprint(3 + u.steps), "DATA": u.cluster.Dir,
 		"SPARE": folder, "OTHER": "http://" + address, "STOPPED": u.stopped, "PROGRAM": u.program, "VIP": vip}
 	script, err := os.ReadFile("testdata/commands.txt")

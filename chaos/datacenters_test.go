@@ -27,6 +27,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/node/filler"
 	"chasqui/node/nodetest/panics"
+	"chasqui/node/nodetest/ports"
 )
 
 // The machines of docs/data-centers.md, from a.example to d.example.
@@ -43,14 +44,14 @@ type sites struct {
 
 func newSites(t *testing.T) *sites {
 	s := &sites{t: t, c: &procs.Cluster{Dir: t.TempDir()}, running: map[string]*procs.Process{}}
+	err := procs.CheckLoopback(siteD)
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		t.Skipf("this machine has only one loopback address: %v", err)
+	}
+	require.NoError(t, err)
 	for _, port := range []*string{&s.clients, &s.cluster, &s.admin} {
-		l, err := net.Listen("tcp", siteD+":0")
-		if errors.Is(err, syscall.EADDRNOTAVAIL) {
-			t.Skipf("this machine has only one loopback address: %v", err)
-		}
+		_, *port, err = net.SplitHostPort(ports.ForTest(t))
 		require.NoError(t, err)
-		defer l.Close() // once all are found, so that they differ
-		*port = fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
 	}
 	t.Cleanup(func() {
 		for name, p := range s.running {

@@ -20,6 +20,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/node/filler"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 // These tests do what docs/disaster.md says, with the commands that it has.
@@ -271,8 +272,7 @@ func TestCertificatesHaveEnded(t *testing.T) {
 		require.NoError(t, os.WriteFile(certificate, cert, 0o600))
 	}
 	show(now.Add(-48*time.Hour), now.Add(-time.Hour))
-	address, err := procs.FreeAddress()
-	require.NoError(t, err)
+	address := ports.ForTest(t)
 	_, port, err := net.SplitHostPort(address)
 	require.NoError(t, err)
 	flags := []string{"--certificate", certificate, "--certificate-key", key, "--public-url", "https://localhost:" + port}

@@ -19,9 +19,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/chaos/procs"
 	"chasqui/node/nodetest"
 	"chasqui/node/nodetest/panics"
+	"chasqui/node/nodetest/ports"
 )
 
 // TestTheReadmeAndTheTutorialAreTrue is a newcomer who types what README.md, some pages of docs and the tutorial say,
@@ -40,8 +40,7 @@ func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
 		t.Run(page, func(t *testing.T) { n.followPage(t, "../docs/"+page+".md") })
 	}
 	t.Run("moving", func(t *testing.T) {
-		old, err := procs.FreeAddress()
-		require.NoError(t, err)
+		old := ports.ForTest(t)
 		defer n.runs(t, "chasqui dev --data old --listen "+old, "chasqui is ready at")()
 		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32")
 		terminal := n.opensTerminal(t)
@@ -164,9 +163,7 @@ func arrive(t *testing.T) *newcomer {
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(n.dir, name), content, 0o600))
 	}
-	var err error
-	n.address, err = procs.FreeAddress()
-	require.NoError(t, err)
+	n.address = ports.ForTest(t)
 	own := func(variable string) bool {
 		return strings.HasPrefix(variable, "CHASQUI_") || strings.HasPrefix(variable, "AWS_")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 // failoverMax is how long a request may take while a machine fails. It is below HAProxy's timeout for a silent
@@ -90,8 +91,7 @@ func startHAProxy(t *testing.T, m *machines) (*procs.Process, string) {
 	require.NoError(t, err)
 	block := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindSubmatch(page)
 	require.NotNil(t, block, "the page has a configuration for HAProxy")
-	endpoint, err := procs.FreeAddress()
-	require.NoError(t, err)
+	endpoint := ports.ForTest(t)
 	config := strings.NewReplacer(
 		"127.0.0.1:9324", endpoint,
 		"a.example:9324", m.Endpoints()[0],

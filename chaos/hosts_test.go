@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 // command runs a command for operators and returns what it prints.
@@ -31,8 +32,7 @@ func command(t *testing.T, c *procs.Cluster, words ...string) string {
 // join invites a backend host to a cluster that runs, and starts it.
 func join(t *testing.T, c *procs.Cluster, id string) *procs.Process {
 	t.Helper()
-	address, err := procs.FreeAddress()
-	require.NoError(t, err)
+	address := ports.ForTest(t)
 	token := strings.TrimSpace(command(t, c, "host", "invite", id, "backend", address))
 	return start(t, exec.Command(binary, "backend", "--id", id, "--listen", address, "--data", filepath.Join(c.Dir, id),
 		"--join", token))

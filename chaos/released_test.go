@@ -18,6 +18,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/chaos/stored"
 	"chasqui/node/level"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/bugs"
 	"chasqui/sim/scenario"
 )
@@ -41,8 +42,7 @@ func TestWhatReleasesStoredOpens(t *testing.T) {
 						t.Skip("another case has failed, and each case may wait for minutes")
 					}
 					require.NoError(t, build())
-					address, err := procs.FreeAddress()
-					require.NoError(t, err)
+					address := ports.ForTest(t)
 					folder, client := t.TempDir(), newClient(address)
 					t.Cleanup(func() { showLogsIfFailed(t, folder) })
 					old := startReleased(t, program, command, folder, address)

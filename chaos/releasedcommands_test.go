@@ -9,17 +9,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
-	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 // Many fields of answers are written only if something is wrong, so a healthy cluster would prove little.
 func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
 	t.Parallel()
 	released := buildLastRelease(t)
-	address, err := procs.FreeAddress()
-	require.NoError(t, err)
+	address := ports.ForTest(t)
 	folder := t.TempDir()
 	startReleased(t, binary, "dev", folder, address)
 	try := func(program, line string) (string, error) {

@@ -21,6 +21,7 @@ import (
 
 	"chasqui/chaos/procs"
 	"chasqui/chaos/sdk"
+	"chasqui/node/nodetest/ports"
 )
 
 // emptyPanels have no answer while all is well, for the reason given.
@@ -115,8 +116,7 @@ func startPrometheus(t *testing.T, cluster *procs.Cluster) prometheus {
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "hosts.yml"), []byte(hosts.String()), 0o600))
 
-	address, err := procs.FreeAddress()
-	require.NoError(t, err)
+	address := ports.ForTest(t)
 	var log strings.Builder
 	command := exec.CommandContext(t.Context(), "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+address)

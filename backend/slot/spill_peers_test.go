@@ -20,6 +20,7 @@ import (
 	"chasqui/node/level"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
@@ -45,7 +46,7 @@ func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Co
 		config.Members = append(config.Members, replication.Member{ID: id})
 		host := nodetest.RealHost(t)
 		host.Disk = disks[i]
-		listener, err := host.Network.Listen("127.0.0.1:0")
+		listener, err := host.Network.Listen(ports.ForTest(t)) // the others still dial it when the host is down
 		require.NoError(t, err)
 		addresses[id] = listener.Addr().String()
 		begin = append(begin, func() {

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest/ports"
 )
 
 // documented returns the commands with which docs/judge.md has the judge start chasqui: for one host, and for several.
@@ -51,7 +53,7 @@ func TestChasquiPasses(t *testing.T) {
 		t.Run(fmt.Sprintf("level %d", c.level), func(t *testing.T) {
 			var text, progress bytes.Buffer
 			command := strings.Replace(c.command, "bin/chasqui", quoted(binary), 1)
-			f := Config{Level: c.level, Seed: 1, Run: command, Port: 23100, Keep: t.TempDir()}
+			f := Config{Level: c.level, Seed: 1, Run: command, Port: ports.First, Keep: t.TempDir()}
 			code, err := f.Judge(t.Context(), &text, &progress)
 			require.NoError(t, err)
 			require.Zero(t, code, "%s", &text)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest/ports"
 )
 
 // solutions are the patches in examples/queue/solutions. Each changes the result of the one before it.
@@ -69,7 +71,7 @@ func TestTheCourseCanBeSolved(t *testing.T) {
 		}
 		arguments := append(
 			strings.Fields(a.flags),
-			"--run", "exec "+command, "--port", fmt.Sprint(23200+20*i), "--keep", t.TempDir(), "-o", "json",
+			"--run", "exec "+command, "--port", fmt.Sprint(ports.First+20*i), "--keep", t.TempDir(), "-o", "json",
 		)
 		judge := exec.CommandContext(t.Context(), filepath.Join(bin, "judge"), arguments...)
 		var stdout, stderr bytes.Buffer

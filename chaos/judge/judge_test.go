@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -22,6 +21,7 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
 	"chasqui/sim/scenario"
@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 // examine has a fake examined, in time that passes at once.
 func examine(t *testing.T, f *Config, service *fake) (x *examination, err error) {
 	t.Helper()
-	f.Port, f.URL = 23100, "http://service"
+	f.Port, f.URL = ports.First, "http://service"
 	synctest.Test(t, func(t *testing.T) {
 		service.queues, service.delays, service.usable = map[string][]*stored{}, map[string]int{}, map[string]time.Time{}
 		ctx, interrupt := context.WithCancel(t.Context())
@@ -241,13 +241,7 @@ func TestRequestsAreSignedAsVariablesSay(t *testing.T) {
 }
 
 func TestConnectionsAreEncryptedForHTTPS(t *testing.T) {
-	service := &httptest.Server{Config: &http.Server{Handler: http.NotFoundHandler()}}
-	for port := 23100; service.Listener == nil; port++ {
-		if listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
-			service.Listener = listener
-		}
-	}
-	service.StartTLS()
+	service := httptest.NewTLSServer(http.NotFoundHandler())
 	defer service.Close()
 	t.Setenv("AWS_CA_BUNDLE", "")
 	connect := func() error {
@@ -306,7 +300,7 @@ func TestOnlyFoldersOfTheJudgeAreReplaced(t *testing.T) {
 func TestHosts(t *testing.T) {
 	t.Setenv(servesVariable, "1")
 	dir := t.TempDir()
-	s, err := newServers(quoted(os.Args[0]), dir, 3, 23100, leaders{})
+	s, err := newServers(quoted(os.Args[0]), dir, 3, ports.First, leaders{})
 	require.NoError(t, err)
 	defer s.stop()
 	require.NoError(t, s.await(t.Context()))
@@ -358,7 +352,7 @@ func TestHosts(t *testing.T) {
 }
 
 func TestACommandThatFailsIsToldWithItsWords(t *testing.T) {
-	s, err := newServers("echo there is no database >&2; exit 3", t.TempDir(), 1, 23100, leaders{})
+	s, err := newServers("echo there is no database >&2; exit 3", t.TempDir(), 1, ports.First, leaders{})
 	require.NoError(t, err)
 	defer s.stop()
 	err = s.await(t.Context())
@@ -366,7 +360,7 @@ func TestACommandThatFailsIsToldWithItsWords(t *testing.T) {
 	require.ErrorContains(t, err, "exit status 3")
 	require.ErrorContains(t, err, "there is no database")
 
-	s, err = newServers("exit 3", t.TempDir(), 1, 23100, leaders{})
+	s, err = newServers("exit 3", t.TempDir(), 1, ports.First, leaders{})
 	require.NoError(t, err)
 	defer s.stop()
 	require.NotContains(t, s.await(t.Context()).Error(), "last output", "it has said nothing")
@@ -374,7 +368,7 @@ func TestACommandThatFailsIsToldWithItsWords(t *testing.T) {
 
 func TestWithoutAVerdictThereIsAReportToo(t *testing.T) {
 	f := Config{
-		Run: "printf 'no \\033[31mdatabase'; exit 3", Port: 23100, Keep: t.TempDir(),
+		Run: "printf 'no \\033[31mdatabase'; exit 3", Port: ports.First, Keep: t.TempDir(),
 		JUnit: filepath.Join(t.TempDir(), "junit.xml"),
 	}
 	code, err := f.Judge(t.Context(), io.Discard, io.Discard)

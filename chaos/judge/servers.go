@@ -15,6 +15,7 @@ import (
 
 	"chasqui/chaos/procs"
 	"chasqui/chaos/proxy"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/outcome"
 )
 
@@ -31,6 +32,7 @@ const (
 type servers struct {
 	command string
 	hosts   []*server
+	claims  []*ports.Claim // of the ports of hosts and proxies
 	network *proxy.Network
 	tasks   sync.WaitGroup
 	leaders leaders
@@ -69,34 +71,29 @@ func newServers(command, dir string, number, port int, appointed leaders) (*serv
 		dialFrom[hostName(i)] = ownIP(i)
 	}
 	s := &servers{command: command, network: proxy.New(dialFrom), leaders: appointed, leader: appointed.first}
-	next := func(listen func(address string) error) (string, error) {
+	next := func() (string, error) {
 		for ; port < 1<<16; port++ {
-			address := fmt.Sprintf("127.0.0.1:%d", port)
-			if err := listen(address); errors.Is(err, syscall.EADDRINUSE) {
+			claim, err := ports.ClaimPort(uint16(port))
+			if errors.Is(err, syscall.EADDRINUSE) {
 				continue
-			} else if err != nil {
+			}
+			if err != nil {
 				return "", err
 			}
-			port++
-			return address, nil
+			s.claims = append(s.claims, claim)
+			return claim.Address(), nil
 		}
 		return "", errors.New("there is no free port")
-	}
-	free := func(address string) error {
-		listener, err := net.Listen("tcp", address)
-		if err != nil {
-			return err
-		}
-		return listener.Close()
 	}
 	for i := range number {
 		h := &server{name: hostName(i)}
 		h.folder, h.log = filepath.Join(dir, h.name), filepath.Join(dir, h.name+".log")
 		var err error
-		if h.address, err = next(free); err == nil {
+		if h.address, err = next(); err == nil {
 			err = os.MkdirAll(h.folder, 0o755)
 		}
 		if err != nil {
+			s.stop()
 			return nil, fmt.Errorf("create %s: %w", h.name, err)
 		}
 		s.hosts = append(s.hosts, h)
@@ -107,12 +104,12 @@ func newServers(command, dir string, number, port int, appointed leaders) (*serv
 			if other == h {
 				continue
 			}
-			address, err := next(func(address string) error {
-				_, err := s.network.ServeFrom(
+			address, err := next()
+			if err == nil {
+				_, err = s.network.ServeFrom(
 					h.name, address, func(string) (string, string, bool) { return other.name, other.address, true },
 				)
-				return err
-			})
+			}
 			if err != nil {
 				s.stop()
 				return nil, fmt.Errorf("connect %s to %s: %w", h.name, other.name, err)
@@ -125,7 +122,7 @@ func newServers(command, dir string, number, port int, appointed leaders) (*serv
 		}
 	}
 	if number > 1 {
-		address, err := next(free)
+		address, err := next()
 		if err != nil {
 			s.stop()
 			return nil, err
@@ -147,7 +144,7 @@ func sharedIP(i int) string { return fmt.Sprintf("127.0.78.%d", i+1) }
 
 // nameHosts offers such addresses, with the port of the given one. Only Linux has them without further ado.
 func (s *servers) nameHosts(address string) {
-	_, port, _ := net.SplitHostPort(address) // it was listened on
+	_, port, _ := net.SplitHostPort(address) // it has a port
 	var names []string
 	for i, h := range s.hosts {
 		names = append(names, sharedIP(i))
@@ -302,4 +299,7 @@ func (s *servers) stop() {
 	s.mu.Unlock()
 	s.tasks.Wait()
 	s.network.Close()
+	for _, claim := range s.claims {
+		claim.Release()
+	}
 }

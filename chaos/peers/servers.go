@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 const (
@@ -35,7 +36,7 @@ type servers struct {
 func addresses(count int) ([]string, error) {
 	var all []string
 	for range count {
-		address, err := procs.FreeAddress()
+		address, err := ports.Reserve()
 		if err != nil {
 			return nil, err
 		}

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/nodetest/panics"
+	"chasqui/node/nodetest/ports"
 	"chasqui/node/real"
 )
 
@@ -51,20 +51,11 @@ const readyLine = "chasqui is ready at"
 // startTimeout bounds the start of a cluster on a busy machine.
 const startTimeout = 5 * time.Minute
 
-// FreeAddress returns an address of 127.0.0.1 that no process listens on.
-func FreeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
-}
-
 // Start starts a cluster and returns when its endpoint answers.
 func Start(o Options) (*Cluster, error) {
 	if o.Listen == "" {
 		var err error
-		if o.Listen, err = FreeAddress(); err != nil {
+		if o.Listen, err = ports.Reserve(); err != nil {
 			return nil, fmt.Errorf("find a free port: %w", err)
 		}
 	}

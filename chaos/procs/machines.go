@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chasqui/node/nodetest/panics"
+	"chasqui/node/nodetest/ports"
 )
 
 // MachinesOptions describe machines to start.
@@ -70,17 +71,27 @@ func PlanMachines(o MachinesOptions) (*Machines, error) {
 }
 
 func (m *Machines) findPorts() error {
+	if err := CheckLoopback(m.Names[2]); err != nil {
+		return err
+	}
 	for _, port := range []*string{&m.clients, &m.cluster, &m.admin} {
-		l, err := net.Listen("tcp", m.Names[2]+":0")
+		address, err := ports.Reserve()
 		if err != nil {
 			return err
 		}
-		defer l.Close() // once all are found, so that they differ
-		if _, *port, err = net.SplitHostPort(l.Addr().String()); err != nil {
-			return err
-		}
+		_, *port, _ = net.SplitHostPort(address) // it has a port
 	}
 	return nil
+}
+
+// CheckLoopback returns an error that wraps syscall.EADDRNOTAVAIL if this computer lacks the given loopback address.
+// Linux has all of 127.0.0.0/8.
+func CheckLoopback(ip string) error {
+	listener, err := net.Listen("tcp", ip+":0")
+	if err != nil {
+		return err
+	}
+	return listener.Close()
 }
 
 func (m *Machines) found() error {

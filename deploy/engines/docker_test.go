@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 const (
@@ -42,8 +42,7 @@ func newDockerUser(t *testing.T) *dockerUser {
 	u.env = append(u.env, "COMPOSE_PROJECT_NAME="+u.name)
 	u.adapt = u.rename
 	for _, port := range []string{"9324", "9325", "4566"} {
-		address, err := procs.FreeAddress()
-		require.NoError(t, err)
+		address := ports.ForTest(t)
 		u.addresses[port] = address
 	}
 	t.Cleanup(u.removeAll)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/ports"
 )
 
 // fauxqsScript lets fauxqs listen on one address only, which the URLs of its queues have too.
@@ -62,8 +62,7 @@ func (e *emulator) start(t *testing.T) (address, version string) {
 	if err != nil {
 		t.Skipf(`it is not installed. npm has fauxqs, and pip has "moto[server]": %v\n%s`, err, output)
 	}
-	address, err = procs.FreeAddress()
-	require.NoError(t, err)
+	address = ports.ForTest(t)
 	host, port, err := net.SplitHostPort(address)
 	require.NoError(t, err)
 	server := exec.Command(e.command[0], append(e.command[1:], host, port)...)

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +17,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest/ports"
 )
 
 // testMinIO takes bucket events as docs/webhooks.md says. While the queue refuses them, MinIO must keep them.
@@ -33,10 +34,7 @@ func (c *cluster) testMinIO(t *testing.T) {
 		return strings.TrimSpace(string(output))
 	}
 	url, dir := chasqui("queue", "create", "photos"), t.TempDir()
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // finds a free port
-	require.NoError(t, err)
-	address := listener.Addr().String()
-	require.NoError(t, listener.Close())
+	address := ports.ForTest(t)
 	store := exec.CommandContext(t.Context(), program, "server", "--address", address, filepath.Join(dir, "data"))
 	store.Env = append(os.Environ(), "MINIO_ROOT_USER=minioadmin", "MINIO_ROOT_PASSWORD=minioadmin", "MINIO_UPDATE=off",
 		"MINIO_BROWSER=off", "MINIO_CI_CD=1", "HOME="+dir, "MINIO_NOTIFY_WEBHOOK_ENABLE_PHOTOS=on",

@@ -3,6 +3,7 @@ package encryption
 import (
 	"encoding/base64"
 	"encoding/json"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,12 +13,13 @@ import (
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 // TestTransit talks to a service that responds like the transit engine in HashiCorp Vault 1.21.
 func TestTransit(t *testing.T) {
 	status, refusal := http.StatusOK, ""
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var request map[string]string
 		require.NoError(t, json.NewDecoder(r.Body).Decode(&request))
 		require.Equal(t, "secret", r.Header.Get("X-Vault-Token"))
@@ -34,7 +36,11 @@ func TestTransit(t *testing.T) {
 				"vault:v1:")}}
 		}
 		require.NoError(t, json.NewEncoder(w).Encode(answer))
-	}))
+	})
+	listener, err := net.Listen("tcp", ports.ForTest(t)) // the test dials it after the server has closed
+	require.NoError(t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
 	defer server.Close()
 	key, err := NewTransit(nodetest.RealHost(t).Network, server.URL+"/v1/transit/keys/orders", func() (string, error) {
 		return "secret\n", nil

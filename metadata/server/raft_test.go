@@ -19,6 +19,7 @@ import (
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
 
+	"chasqui/node/nodetest/ports"
 	"github.com/stretchr/testify/require"
 )
 
@@ -51,7 +52,7 @@ func startMembers(t *testing.T, count int, change func(*server.Config)) (members
 	for i := range count {
 		m := &member{host: newHost(t, fmt.Sprintf("meta-%d", i), t.TempDir())}
 		var err error
-		m.listener, err = m.host.Network.Listen("127.0.0.1:0")
+		m.listener, err = m.host.Network.Listen(ports.ForTest(t)) // a restart listens on it again
 		require.NoError(t, err)
 		members = append(members, m)
 		addresses = append(addresses, m.listener.Addr().String())

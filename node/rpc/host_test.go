@@ -12,6 +12,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 // clock is the time of the process, or of the synctest bubble.
@@ -106,7 +107,7 @@ func loopbackConfig() Config {
 
 func newLoopbackPair(t testing.TB, config Config) *pair {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", ports.ForTest(t)) // some tests dial it after the server has closed
 	require.NoError(t, err)
 	return newPair(t, loopback{}, l, config)
 }

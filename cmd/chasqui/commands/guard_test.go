@@ -364,10 +364,9 @@ func TestACommandCannotForgetToAsk(t *testing.T) {
 }
 
 func TestAScriptIsToldToRetryIfTheFactsAreUnavailable(t *testing.T) {
-	server := httptest.NewServer(nil)
-	server.Close()
-	service := access.Service{Endpoint: server.URL, Region: "r", AccessKey: "a", SecretKey: "a"}
-	change := consequence.Change{Action: "DeleteQueue", Target: server.URL + "/" + drill.Account + "/orders"}
+	unreachable := "http://" + drill.FreeAddress(t)
+	service := access.Service{Endpoint: unreachable, Region: "r", AccessKey: "a", SecretKey: "a"}
+	change := consequence.Change{Action: "DeleteQueue", Target: unreachable + "/" + drill.Account + "/orders"}
 	err := service.Connect(0).Confirm(t.Context(), new(cli.Global), "json", false, change)
 	require.ErrorContains(t, err, "add --yes to confirm, or try again")
 	require.Equal(t, cli.ExitUnavailable, cli.ExitCode(err, 0))

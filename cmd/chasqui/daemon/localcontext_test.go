@@ -18,6 +18,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 // announce starts a server in a data directory, and returns what it prints when it is ready.
@@ -104,7 +105,7 @@ func TestAFailedCommandNamesTheServerThatRuns(t *testing.T) {
 	contexts, err := g.OpenContexts(true)
 	require.NoError(t, err)
 	listen := func(name string) net.Listener {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		listener, err := net.Listen("tcp", ports.ForTest(t))
 		require.NoError(t, err)
 		data := filepath.Join(t.TempDir(), name)
 		server := &cli.Context{Endpoint: "http://" + listener.Addr().String(), Data: data, KeyFile: data + "/root-key"}

@@ -14,6 +14,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/balancer"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
 )
@@ -22,7 +23,7 @@ import (
 func TestAKeyOpensWhatItsRoleNeeds(t *testing.T) {
 	g := &cli.Global{Stdout: io.Discard, Stderr: io.Discard}
 	pins := filepath.Join(t.TempDir(), "pins")
-	address := unusedAddress(t)
+	address := ports.ForTest(t)
 	files, lines := map[string]string{}, ""
 	for _, role := range []string{"backend", "frontend", "balancer"} {
 		at := "-"
@@ -82,13 +83,4 @@ func newKey(t *testing.T, id, role, address string) (file, line string) {
 	require.NoError(t, err)
 	pin := secure.Pin{Peer: rpc.Peer{Role: role, ID: id}, Address: address, Fingerprint: key.Fingerprint}
 	return filepath.Join(directory, id), pin.String() + "\n"
-}
-
-// unusedAddress returns a loopback address on which nothing listens.
-func unusedAddress(t *testing.T) string {
-	t.Helper()
-	listener, err := nodetest.RealHost(t).Network.Listen("127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	return listener.Addr().String()
 }

@@ -1,22 +1,15 @@
 package drill
 
 import (
-	"errors"
-	"fmt"
 	"io"
-	"net"
-	"os"
 	"slices"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/app"
-	"chasqui/node"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 // refusalTimeout is long enough to find out what is wrong on a busy machine.
@@ -42,31 +35,8 @@ func Refused(t *testing.T, args ...string) error {
 	}
 }
 
-// portsTried counts the ports that FreeAddress has tried.
-var portsTried atomic.Uint32
-
-// FreeAddress returns an address that stays free until the test listens on it. Its port is below the ports that Linux
-// gives to connections, and below those that "up" gives to its processes. The test holds the UDP port of the same
-// number, so that no test of another process gets the address.
+// FreeAddress returns an address that is reserved until the test ends.
 func FreeAddress(t *testing.T) string {
 	t.Helper()
-	const first, ports = 10000, 10000
-	for range ports {
-		address := fmt.Sprintf("127.0.0.1:%d", first+(uint32(os.Getpid())*97+portsTried.Add(1))%ports)
-		claim, err := net.ListenPacket("udp", address)
-		if errors.Is(err, syscall.EADDRINUSE) {
-			continue
-		}
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, claim.Close()) })
-		listener, err := nodetest.RealHost(t).Network.Listen(address)
-		if errors.Is(err, node.ErrAddressInUse) {
-			continue
-		}
-		require.NoError(t, err)
-		require.NoError(t, listener.Close())
-		return address
-	}
-	t.Fatal("all ports are in use")
-	return ""
+	return ports.ForTest(t)
 }

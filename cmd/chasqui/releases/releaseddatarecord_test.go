@@ -27,6 +27,7 @@ import (
 	"chasqui/chaos/stored"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/node/identity"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/scenario"
 )
 
@@ -70,8 +71,7 @@ func (c recordedCase) record(t *testing.T, release scenario.Release, program, ar
 	root, err := os.MkdirTemp("", "chasqui-") // the path of t.TempDir is too long for the sockets of "chasqui up"
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(root)) })
-	address, err := procs.FreeAddress()
-	require.NoError(t, err)
+	address := ports.ForTest(t)
 	command := func(line string) *exec.Cmd {
 		cmd := exec.Command(program, strings.Fields(line)...)
 		cmd.Dir = root
@@ -90,8 +90,7 @@ func (c recordedCase) record(t *testing.T, release scenario.Release, program, ar
 
 	line := c.server + " --data data --listen " + address
 	if c.server == recordedAlone {
-		clusterAddress, err := procs.FreeAddress()
-		require.NoError(t, err)
+		clusterAddress := ports.ForTest(t)
 		line += " --cluster " + clusterAddress
 	}
 	server, err := procs.Run(command(line), filepath.Join(root, "log"))

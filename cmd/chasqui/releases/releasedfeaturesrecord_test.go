@@ -32,6 +32,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/node/identity"
+	"chasqui/node/nodetest/ports"
 	"chasqui/sim/scenario"
 )
 
@@ -102,11 +103,7 @@ func newFeatureRecorder(t *testing.T, release scenario.Release, program string) 
 	return r
 }
 
-func (r *featureRecorder) freeAddress() string {
-	address, err := procs.FreeAddress()
-	require.NoError(r.t, err)
-	return address
-}
+func (r *featureRecorder) freeAddress() string { return ports.ForTest(r.t) }
 
 func (r *featureRecorder) command(line string) *exec.Cmd {
 	cmd := exec.Command(r.program, drill.Words(line)...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/ports"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 func TestKey(t *testing.T) {
 	var request map[string]any
 	status, answer := http.StatusOK, ""
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		require.Contains(t, r.Header.Get("Authorization"), "/eu-central-1/kms/aws4_request")
 		request = map[string]any{"action": strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")}
 		require.NoError(t, json.NewDecoder(r.Body).Decode(&request))
@@ -37,7 +39,11 @@ func TestKey(t *testing.T) {
 		w.WriteHeader(status)
 		_, err := fmt.Fprint(w, answer)
 		require.NoError(t, err)
-	}))
+	})
+	listener, err := net.Listen("tcp", ports.ForTest(t)) // the test dials it after the server has closed
+	require.NoError(t, err)
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
 	defer server.Close()
 	for name, value := range map[string]string{
 		"AWS_ENDPOINT_URL_KMS": server.URL, "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
