@@ -31,6 +31,7 @@ const (
 // TestAnAsynchronousQueueLosesOnlyItsLatestMessages destroys disks of backend hosts while messages come. It prints how
 // many of those that were acknowledged are lost, and checks that they came just before a disk was destroyed.
 func TestAnAsynchronousQueueLosesOnlyItsLatestMessages(t *testing.T) {
+	skipIfShort(t)
 	disks := disksDefault
 	if given := os.Getenv(disksVariable); given != "" {
 		var err error

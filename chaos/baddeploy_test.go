@@ -54,6 +54,7 @@ type shop struct {
 // TestABadDeployIsFoundAndUndone follows docs/deleted-messages.md. A consumer deletes all payments, and support finds
 // out what happened to one of them. The leader is killed while support replays them.
 func TestABadDeployIsFoundAndUndone(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := openShop(t)
 	s.as("root", s.manual("deleted-messages.md", "chasqui queue set payments.fifo"))

@@ -26,6 +26,7 @@ type badInput struct {
 // TestBadInputHarmsNothing sends to every port of a running cluster what no client of ours would send. It may be
 // refused or ignored. It must not end a process, lose a message, or keep others from their work.
 func TestBadInputHarmsNothing(t *testing.T) {
+	skipIfShort(t)
 	b := newBystander(t, startCluster(t, "--plain-cluster")) // behind TLS only a host with a key could send what is bad
 	b.check(t)
 	for _, test := range slices.Concat(badRequests(), badConnections(), badRPCs()) {

@@ -9,9 +9,7 @@ import (
 // TestTheExamFindsMistakes lets "chasqui exam" look for the mistakes of three consumers, one in each language. "make
 // consumers" tries all twenty.
 func TestTheExamFindsMistakes(t *testing.T) {
-	if testing.Short() {
-		t.Skip(`"make test-all" runs this test`)
-	}
+	skipIfShort(t)
 	t.Parallel()
 	n := arrive(t)
 	for _, c := range []struct{ consumer, tool, check string }{

@@ -14,6 +14,7 @@ import (
 // TestACellServesWhileAllElseIsAway stops the metadata hosts and the first cell, and kills a host of the second one
 // meanwhile: clients with a queue there notice nothing. Then that cell is evacuated and switched off.
 func TestACellServesWhileAllElseIsAway(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel() // it measures nothing
 	c := startCluster(t, "--cells=2", "--slots=2")
 	queuesInBothCells(t, c)
@@ -81,6 +82,7 @@ func partitionsOfCells(t *testing.T, c *procs.Cluster) (first, second int) {
 
 // TestALostCellIsRemoved takes all machines of a cell away for good. Its queues work again without their messages.
 func TestALostCellIsRemoved(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel() // it measures nothing
 	c := startCluster(t, "--cells=2", "--slots=2")
 	names := queuesInBothCells(t, c)

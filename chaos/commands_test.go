@@ -27,6 +27,7 @@ import (
 // the next. A line of testdata/commands.txt that works before the upgrade must work at each step, and all must at the
 // end.
 func TestEveryCommandWorksAtEveryStepOfAnUpgrade(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	t.Run("last", func(t *testing.T) {
 		t.Parallel()

@@ -227,6 +227,7 @@ const (
 
 // TestEachOfThreePlacesIsLost replaces one place after the other, so that no disk of the beginning is left.
 func TestEachOfThreePlacesIsLost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := newSites(t)
 	s.follow(foundingSites)
@@ -254,6 +255,7 @@ func TestEachOfThreePlacesIsLost(t *testing.T) {
 }
 
 func TestATiebreakerJoinsTwoDataCenters(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := newSites(t)
 	s.follow(foundingSites, "west", "east", "office --tiebreaker", "west")
@@ -266,6 +268,7 @@ func TestATiebreakerJoinsTwoDataCenters(t *testing.T) {
 }
 
 func TestOneMachineGrowsToThreePlaces(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := newSites(t)
 	const data = " --data /var/lib/chasqui"
@@ -285,6 +288,7 @@ func TestOneMachineGrowsToThreePlaces(t *testing.T) {
 
 // TestAMachineWithoutAWholeCopyFailsItsCheck lets a machine with a full disk fall behind.
 func TestAMachineWithoutAWholeCopyFailsItsCheck(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := newSites(t)
 	disk := s.data(siteB)

@@ -16,6 +16,7 @@ import (
 // TestDeadLettersSurviveKills lets messages move to a dead-letter queue, and back by a move task, while the backends
 // that lead the most are killed: each message is in one of the queues, once.
 func TestDeadLettersSurviveKills(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t)
 	client, ctx := newClient(c.Endpoint), t.Context()

@@ -64,6 +64,7 @@ const ordersFile = "000000000000/orders.jsonl"
 
 // TestHostsAreGoneForEver restores a deleted queue, loses one host, and then most copies of the slot.
 func TestHostsAreGoneForEver(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, "--no-restart", "--slots=1")
 	done(t, c, "", "queue", "create", "orders")
@@ -135,6 +136,7 @@ var metadataHosts = []string{"metadata-1", "metadata-2", "metadata-3"}
 // TestTheCatalogIsLost loses the disks of two metadata hosts, and then those of all. The messages go to a new cluster,
 // with what an old copy of one of the disks has.
 func TestTheCatalogIsLost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, "--no-restart")
 	done(t, c, "", "queue", "create", "dead")
@@ -185,6 +187,7 @@ func TestTheCatalogIsLost(t *testing.T) {
 
 // TestMachinesOfServeAreGone exports what the machines of chasqui serve have, each by itself.
 func TestMachinesOfServeAreGone(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	m := startMachines(t, t.TempDir())
 	endpoint := "--endpoint=http://" + m.Endpoints()[0]
@@ -210,6 +213,7 @@ func TestMachinesOfServeAreGone(t *testing.T) {
 
 // TestJournalsAreDamaged damages the journals of two hosts, each in a message that the third host never had.
 func TestJournalsAreDamaged(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, "--no-restart", "--slots=1")
 	done(t, c, "", "queue", "create", "orders")
@@ -261,6 +265,7 @@ func TestJournalsAreDamaged(t *testing.T) {
 
 // TestCertificatesHaveEnded starts a cluster whose certificate has ended, and renews it.
 func TestCertificatesHaveEnded(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir, now := t.TempDir(), time.Now()
 	certificate, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -296,6 +301,7 @@ func TestCertificatesHaveEnded(t *testing.T) {
 
 // TestADiskIsFull fills the disk of all hosts with a file, and removes it. It needs the right to mount a file system.
 func TestADiskIsFull(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	disk := t.TempDir()
 	if output, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=700m", "none", disk).CombinedOutput(); err != nil {

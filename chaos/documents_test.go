@@ -28,6 +28,7 @@ import (
 // one after the other on the same data. So it also finds pages that get in each other's way, for example because they
 // create a queue with different attributes.
 func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	n := arrive(t)
 	t.Run("README", func(t *testing.T) {
@@ -116,6 +117,7 @@ func (n *newcomer) runsTheJob(t *testing.T) {
 // A part of the test above, run alone, has no system of its own. Its commands would then go to whatever runs at the
 // default address.
 func TestANewcomerWithoutASystemTypesNothing(t *testing.T) {
+	skipIfShort(t)
 	require.ErrorContains(t, new(newcomer).mayType(), "run the whole test")
 }
 

@@ -28,6 +28,7 @@ const failoverMax = 45 * time.Second
 // TestClientsOfOneEndpointSurviveAMachine puts HAProxy, configured as in docs/cluster.md, between three machines and
 // SDK clients with default settings. One machine hangs, and later another one dies. No send may fail.
 func TestClientsOfOneEndpointSurviveAMachine(t *testing.T) {
+	skipIfShort(t)
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("HAProxy is not installed. Debian has it in the package haproxy.")
 	}

@@ -22,6 +22,7 @@ import (
 // to three, the first machine is lost and replaced, all machines are lost, and the newest backup is restored. Clients
 // keep their key and their URLs, and every message is counted.
 func TestOneMachineGrowsAndIsRestored(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	elsewhere := t.TempDir()
 	backups, passphrase := filepath.Join(elsewhere, "backups"), filepath.Join(elsewhere, "passphrase.txt")

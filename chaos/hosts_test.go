@@ -71,6 +71,7 @@ func awaitReplicas(t *testing.T, c *procs.Cluster, want string) {
 // TestHostsComeAndGo adds backend hosts to a cluster, drains one, removes one, and loses one for good. Clients with the
 // retries that their SDK has by default see no error, and no message is lost.
 func TestHostsComeAndGo(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel() // it measures nothing
 	c := startCluster(t, "--no-restart", "--slots=4", "--replace-after=10s")
 	clients := startTraffic(t, c, 4)

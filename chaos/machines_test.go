@@ -95,6 +95,7 @@ func (m *machines) newClient() *sqs.Client {
 // next machine dies as soon as the new one is ready, and all disks are full while all machines start. Every message is
 // counted.
 func TestMachinesComeBack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	disk := t.TempDir()
 	output, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=500m", "none", disk).CombinedOutput()

@@ -15,12 +15,20 @@ import (
 	"chasqui/chaos/sdk"
 )
 
-// binary is the chasqui that the tests run, built once by TestMain.
+// binary is the chasqui that the tests run: the one that CHASQUI_BINARY names, or else one that TestMain builds.
 var binary string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	binary = os.Getenv("CHASQUI_BINARY")
+	if binary != "" {
+		if !filepath.IsAbs(binary) { // tests run it in other directories
+			fmt.Fprintf(os.Stderr, "chaos: CHASQUI_BINARY must be an absolute path, not %q\n", binary)
+			return 1
+		}
+		return m.Run()
+	}
 	dir, err := os.MkdirTemp("", "chasqui-chaos-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
@@ -36,20 +44,28 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
+// skipIfShort skips a test with -short. Only TestKillsLoseNothing is cheap enough to run with every "make test".
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip(`"make test-all" runs this test`)
+	}
+}
+
 // startCluster starts a cluster that is stopped, and whose logs are shown if the test failed, when the test ends.
-func startCluster(t *testing.T, flags ...string) *procs.Cluster {
+func startCluster(t testing.TB, flags ...string) *procs.Cluster {
 	t.Helper()
 	return startClusterOf(t, binary, flags...)
 }
 
 // startClusterOf is startCluster with another program.
-func startClusterOf(t *testing.T, program string, flags ...string) *procs.Cluster {
+func startClusterOf(t testing.TB, program string, flags ...string) *procs.Cluster {
 	t.Helper()
 	return startClusterWith(t, procs.Options{Binary: program, Dir: t.TempDir(), Flags: flags})
 }
 
 // startClusterWith is startCluster with other options.
-func startClusterWith(t *testing.T, o procs.Options) *procs.Cluster {
+func startClusterWith(t testing.TB, o procs.Options) *procs.Cluster {
 	t.Helper()
 	c, err := procs.Start(o)
 	require.NoError(t, err)
@@ -63,7 +79,7 @@ func startClusterWith(t *testing.T, o procs.Options) *procs.Cluster {
 }
 
 // showLogsIfFailed prints the end of each host's log in the folder of a cluster.
-func showLogsIfFailed(t *testing.T, folder string) {
+func showLogsIfFailed(t testing.TB, folder string) {
 	if !t.Failed() {
 		return
 	}
@@ -79,7 +95,7 @@ func newClient(endpoint string) *sqs.Client {
 	return sdk.Client("http://"+endpoint, [2]string{"chasqui", "chasqui"})
 }
 
-func createQueue(t *testing.T, client *sqs.Client, name string, attributes map[string]string) *string {
+func createQueue(t testing.TB, client *sqs.Client, name string, attributes map[string]string) *string {
 	t.Helper()
 	created, err := client.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: &name, Attributes: attributes})
 	require.NoError(t, err)
@@ -90,8 +106,11 @@ func createQueue(t *testing.T, client *sqs.Client, name string, attributes map[s
 // sync may look for a leader for minutes.
 const patience = 5 * time.Minute
 
+// pollInterval is the time between two checks of a condition.
+const pollInterval = 20 * time.Millisecond
+
 // eventually waits for a condition that the cluster brings about.
-func eventually(t *testing.T, what string, condition func() bool) {
+func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	require.Eventually(t, condition, patience, 20*time.Millisecond, what)
+	require.Eventually(t, condition, patience, pollInterval, what)
 }

@@ -23,9 +23,7 @@ const movedVariable = "CHASQUI_MOVED"
 // TestAMoveSurvivesKills moves the consumers of a queue from an old cluster to a new one, whose frontends and leading
 // backends are killed, while producers go on at the old one. None of the messages is lost, or stored twice.
 func TestAMoveSurvivesKills(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it moves 100,000 messages")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	old, c := startCluster(t), startCluster(t, "--push-allow=127.0.0.1/32")
 	from, to := queueOf(t, old, "orders"), queueOf(t, c, "orders")
@@ -41,9 +39,7 @@ func TestAMoveSurvivesKills(t *testing.T) {
 // TestTheWayBackSurvivesKills moves consumers back to the old cluster, while producers go on at the new one. It gives
 // its messages to the old one and loses none, although its hosts are killed.
 func TestTheWayBackSurvivesKills(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it moves 100,000 messages")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	old, c := startCluster(t), startCluster(t, "--push-allow=127.0.0.1/32")
 	from, to := queueOf(t, c, "orders"), queueOf(t, old, "orders")
@@ -99,7 +95,7 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 	for range consumers {
 		working.Go(func() {
 			for consuming.Err() == nil {
-				q := at.Load()
+				q, requested := at.Load(), time.Now()
 				// A long poll at the queue that the consumers leave would count as a gap.
 				out, err := q.client.ReceiveMessage(consuming, &sqs.ReceiveMessageInput{QueueUrl: q.url,
 					MaxNumberOfMessages: batchMax})
@@ -116,7 +112,7 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 					}
 					latest, gap = time.Now(), max(gap, time.Since(latest))
 				})
-				w.delete(consuming, q.client, q.url, out.Messages)
+				w.delete(consuming, q.client, q.url, out.Messages, requested)
 			}
 		})
 	}
@@ -177,9 +173,7 @@ func (q usedQueue) send(ctx context.Context, n int) {
 // TestAMoveKeepsTheOrder moves a FIFO queue whose producers change to the new cluster one after the other, while a
 // frontend and the leading backend are killed there.
 func TestAMoveKeepsTheOrder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a frontend that dies holds message groups up for two minutes")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	const groups, each = 40, 100
 	old, c := startCluster(t), startCluster(t, "--push-allow=127.0.0.1/32")

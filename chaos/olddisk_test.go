@@ -23,6 +23,7 @@ import (
 // that it had before, while the other is away. Together with the third, which never had the messages, it would be a
 // majority that knows nothing of them.
 func TestAnOldDiskIsRefused(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, "--no-restart")
 	client := newClient(c.Endpoint)
@@ -103,6 +104,7 @@ func withOldMetadata(t *testing.T) (*procs.Cluster, *sqs.Client) {
 
 // A host with an old folder and a host that was away must not elect a leader that lacks acknowledged queues.
 func TestAnOldMetadataFolderLosesNothing(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, client := withOldMetadata(t)
 	for _, id := range []string{"metadata-1", "metadata-3", "metadata-2"} {
@@ -118,6 +120,7 @@ func TestAnOldMetadataFolderLosesNothing(t *testing.T) {
 // The one host that has the queue comes back when the other two have long elected one of them. It must not drop the
 // queue in silence.
 func TestMetadataHostsThatWentOnWithoutAnother(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c, client := withOldMetadata(t)
 	runByHand(t, c, "metadata-1")
@@ -133,6 +136,7 @@ func TestMetadataHostsThatWentOnWithoutAnother(t *testing.T) {
 }
 
 func TestASecondMetadataHostOnACopyIsRefused(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t)
 	twin := t.TempDir()

@@ -14,6 +14,7 @@ import (
 // TestADeletedLineLocksAHostOut removes a frontend from the file of pins, which all hosts read again after half a
 // minute.
 func TestADeletedLineLocksAHostOut(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel() // it measures nothing
 	c := startCluster(t, "--slots=1", "--metadata=1", "--backends=1", "--frontends=2")
 	url := createQueue(t, newClient(c.Endpoint), "orders", nil)

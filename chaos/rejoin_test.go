@@ -93,6 +93,7 @@ func untilHealthy(t *testing.T, c *procs.Cluster) {
 // TestALostDiskIsReplaced loses the disk of a backend and then of a metadata host; both come back with --rejoin and
 // then count: with another host of their kind dead, everything that was acknowledged is there.
 func TestALostDiskIsReplaced(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t, "--no-restart")
 	client := newClient(c.Endpoint)

@@ -27,6 +27,7 @@ import (
 // version. TestRecordedDataOfReleasesOpens in cmd/chasqui/releases makes the same checks on recorded data, without a
 // build.
 func TestWhatReleasesStoredOpens(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	failed := t.Failed
 	for _, release := range scenario.Releases() {

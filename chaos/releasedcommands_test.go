@@ -15,6 +15,7 @@ import (
 
 // Many fields of answers are written only if something is wrong, so a healthy cluster would prove little.
 func TestReleasedCommandsUnderstandAClusterWithTroubles(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	released := buildLastRelease(t)
 	address := ports.ForTest(t)

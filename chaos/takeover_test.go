@@ -44,9 +44,7 @@ import (
 //	                                   \-> queue billing --> clerk (access key)
 //	till (session of a role) ------------/
 func TestOneCommandBringsBackEverything(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it founds two clusters")
-	}
+	skipIfShort(t)
 	t.Parallel()
 	d := startDrill(t)
 	backup, keyring := filepath.Join(d.safe, "backup"), filepath.Join(d.safe, "keyring")

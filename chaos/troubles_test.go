@@ -125,6 +125,7 @@ func consumes(queue string, way int32) func(*testing.T, *procs.Cluster, map[stri
 // TestTheWorstIsSaidFirst makes each trouble while clients use two queues. The console and "chasqui status" begin with
 // the same sentence.
 func TestTheWorstIsSaidFirst(t *testing.T) {
+	skipIfShort(t)
 	for _, trouble := range troubles {
 		t.Run(trouble.name, func(t *testing.T) {
 			t.Parallel()

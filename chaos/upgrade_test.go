@@ -22,6 +22,7 @@ import (
 // other. A client with the retries of its SDK sees no error. A host can go back until all have had the next version for
 // a while.
 func TestAnUpgradeHostByHost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel() // it measures nothing
 	folder := t.TempDir()
 	next, running := filepath.Join(folder, "next"), filepath.Join(folder, "chasqui")
@@ -81,6 +82,7 @@ func buildLastRelease(t *testing.T) string {
 
 // TestTheLastReleaseIsUpgradedHostByHost does the same from the last release, after a rollback to it.
 func TestTheLastReleaseIsUpgradedHostByHost(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	released := buildLastRelease(t)
 	running := filepath.Join(t.TempDir(), "chasqui")
@@ -115,6 +117,7 @@ func TestTheLastReleaseIsUpgradedHostByHost(t *testing.T) {
 // TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts stops a cluster of the release before the last. One metadata
 // host stays down, and one backend host keeps its binary.
 func TestAnEarlierReleaseIsUpgradedWithoutWaitingForAllHosts(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	releases := scenario.Releases()
 	earlier := buildRelease(t, releases[len(releases)-2])

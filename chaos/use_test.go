@@ -16,6 +16,7 @@ import (
 
 // TestOrdinaryUse walks through the API with the AWS SDK as an application would.
 func TestOrdinaryUse(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t)
 	client, ctx := newClient(c.Endpoint), t.Context()
@@ -111,6 +112,7 @@ func TestOrdinaryUse(t *testing.T) {
 
 // TestLongPollWakesAtOnce measures in the cluster's own terms: the answer must come long before the wait is over.
 func TestLongPollWakesAtOnce(t *testing.T) {
+	skipIfShort(t)
 	c := startCluster(t)
 	client := newClient(c.Endpoint)
 	url := createQueue(t, client, "wake", nil)
@@ -143,6 +145,7 @@ func TestLongPollWakesAtOnce(t *testing.T) {
 
 // TestEverythingIsThereAfterARestart stops a cluster in order and starts it again on its data.
 func TestEverythingIsThereAfterARestart(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c, err := procs.Start(procs.Options{Binary: binary, Dir: dir})
@@ -176,6 +179,7 @@ func TestEverythingIsThereAfterARestart(t *testing.T) {
 
 // TestTwoCreatesDoNotBothWin lets different clients create one queue with different attributes at the same time.
 func TestTwoCreatesDoNotBothWin(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCluster(t)
 	for round := range 5 {

@@ -29,9 +29,10 @@ const (
 // and nothing may be lost. With two backends in each data center this holds only if the replicas of each slot are in
 // different ones.
 func TestADataCenterVanishes(t *testing.T) {
+	skipIfShort(t)
 	c := startCluster(t, "--zones=3", "--backends=6")
 	requireOwnZone(t, c)
-	w := startWorkload(t, c)
+	w := startWorkload(t, c, 0)
 	for _, zone := range []string{"zone-1", "zone-2", "zone-3"} {
 		untilHealthy(t, c)
 		w.note(func() { w.gap = 0 })

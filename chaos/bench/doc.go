@@ -10,6 +10,7 @@
 //	make peers ROUND_TRIP=5ms                                   delay packets between hosts, on Linux
 //	make features ONLY="FIFO|push"                              compare features with a plain send, drain or file copy
 //	TMPDIR=/dev/shm bin/bench --only "one client"               a single send on an idle cluster, without a disk
+//	go test ./chaos -run - -bench Failover                      the outage after a kill; fails above five seconds
 //	go test ./frontend -run - -bench 'SignedSend|Webhook'       the frontend's CPU time for one request
 //
 // With ROUND_TRIP, the output says how long a round trip really took. "make footprint" fails if a result misses its
