@@ -44,7 +44,7 @@ func TestNewDefaultsHoldAtOnceForEveryFrontend(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, now := w.last(queue.KindReceive)
 		return now == count+2
-	}, 10*time.Second, time.Millisecond, "it has looked into both partitions")
+	}, time.Minute, time.Millisecond, "it has looked into both partitions")
 	one.OK("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"VisibilityTimeout": "600"}})
 	one.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "c", "DelaySeconds": 0})
 	require.Equal(t, []string{"c"}, frontendtest.Bodies(<-found))

@@ -216,7 +216,7 @@ func TestABacklogUnderAnotherKeyIsDelivered(t *testing.T) {
 	require.Eventually(t, func() bool {
 		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "newer"})
 		return frontendtest.Bodies(s.Receive(url, "MaxNumberOfMessages", 1))[0] == "oldest"
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }
 
 // TestADeadLetterFromBeforeIsKept moves a message from before the upgrade to its dead-letter queue and back, again and

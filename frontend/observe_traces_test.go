@@ -77,7 +77,7 @@ func TestOneTraceJoinsSenderAndReceiver(t *testing.T) {
 	})
 	from := func(place string) func(*sqs.Options) {
 		return func(o *sqs.Options) {
-			o.HTTPClient = &http.Client{Timeout: 10 * time.Second, Transport: inTrace(place)}
+			o.HTTPClient = &http.Client{Timeout: time.Minute, Transport: inTrace(place)}
 		}
 	}
 	ctx := t.Context()

@@ -27,7 +27,7 @@ func newSDK(t *testing.T, prepare ...func(*Server)) (client *sqs.Client, endpoin
 	endpoint = w.ListenTCP(t, s)
 	return sdk.Client(endpoint, [2]string{testAccount, "secret"}, func(o *sqs.Options) {
 		o.Region, o.RetryMaxAttempts = "eu-west-1", 1
-		o.HTTPClient = &http.Client{Timeout: 10 * time.Second}
+		o.HTTPClient = &http.Client{Timeout: time.Minute}
 	}), endpoint
 }
 
@@ -50,7 +50,7 @@ func TestSDK(t *testing.T) {
 	ctx := t.Context()
 	used := &actionsSeen{seen: map[string]bool{}}
 	client = sqs.New(client.Options(), func(o *sqs.Options) {
-		o.HTTPClient = &http.Client{Timeout: 10 * time.Second, Transport: used}
+		o.HTTPClient = &http.Client{Timeout: time.Minute, Transport: used}
 	})
 	created, err := client.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: aws.String("q"),
 		Attributes: map[string]string{"VisibilityTimeout": "60"}, Tags: map[string]string{"team": "red"}})

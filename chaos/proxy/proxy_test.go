@@ -4,12 +4,15 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest/ports"
 )
 
 // The hosts of these tests dial from addresses of their own.
@@ -32,7 +35,8 @@ type pair struct {
 
 func newPair(t *testing.T) *pair {
 	t.Helper()
-	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP("127.0.0.1")})
+	address := netip.MustParseAddrPort(ports.ForTest(t)) // a test dials it after the listener has closed
+	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(address))
 	require.NoError(t, err)
 	p := &pair{Network: New(addresses), t: t, listener: listener}
 	t.Cleanup(func() {

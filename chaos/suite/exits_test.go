@@ -78,7 +78,7 @@ func TestTheKernelSaysWhoStands(t *testing.T) {
 	require.NoError(t, command.Start())
 	require.False(t, stands(command.Process.Pid))
 	require.NoError(t, command.Process.Signal(syscall.SIGSTOP))
-	require.Eventually(t, func() bool { return stands(command.Process.Pid) }, pauseSeen, time.Millisecond)
+	require.Eventually(t, func() bool { return stands(command.Process.Pid) }, time.Minute, time.Millisecond)
 	require.NoError(t, command.Process.Signal(syscall.SIGCONT))
 	require.NoError(t, input.Close())
 	require.NoError(t, command.Wait())

@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
+	"chasqui/node/nodetest/ports"
 )
 
 // When every descriptor is in use, errors must say that this host is the cause, and not the other one.
 func TestAShortageOfDescriptorsIsNotTheOtherHostsFault(t *testing.T) {
-	listener, err := network{}.Listen("127.0.0.1:0")
+	listener, err := network{}.Listen(ports.ForTest(t))
 	require.NoError(t, err)
 	defer listener.Close()
 	giveBack := takeDescriptors(t)

@@ -100,12 +100,12 @@ func TestAHostJoinsAtANewerLeaderIfMostHostsOfItsTokenNameIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			carol, wait := newParty(t, "carol"), patience
-			if c.fails != "" {
-				wait = 4 * joinPause
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), wait)
+			carol := newParty(t, "carol")
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
+			if c.fails != "" {
+				carol.host.Clock = cancelAtPause{Clock: carol.host.Clock, cancel: cancel}
+			}
 			_, err := Join(ctx, carol.host, carol.key, &Token{Metadata: c.hosts})
 			if c.fails == "" {
 				require.NoError(t, err)
@@ -114,6 +114,19 @@ func TestAHostJoinsAtANewerLeaderIfMostHostsOfItsTokenNameIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// cancelAtPause cancels a context when Join has asked all hosts once.
+type cancelAtPause struct {
+	node.Clock
+	cancel context.CancelFunc
+}
+
+func (c cancelAtPause) NewTimer(d time.Duration) node.Timer {
+	if d == joinPause {
+		c.cancel()
+	}
+	return c.Clock.NewTimer(d)
 }
 
 // cancelAtRetry cancels a context when the second dial begins.

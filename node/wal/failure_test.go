@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -178,46 +179,50 @@ func TestRecoveryMakesDurableWhatItFinds(t *testing.T) {
 }
 
 func TestHungDiskEndsTheHost(t *testing.T) {
-	disk := memdisk.New()
-	host, ended := failingHost(t, disk)
-	cfg := smallConfig()
-	cfg.WriteDeadline = 50 * time.Millisecond
-	j, err := Open(host, testDir, cfg)
-	require.NoError(t, err)
-	release := make(chan struct{})
-	disk.SetFault(func(op memdisk.Op) error {
-		if op.Kind == memdisk.OpSync {
-			<-release
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		host, ended := failingHost(t, disk)
+		cfg := smallConfig()
+		cfg.WriteDeadline = 50 * time.Millisecond
+		j, err := Open(host, testDir, cfg)
+		require.NoError(t, err)
+		release := make(chan struct{})
+		disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpSync {
+				<-release
+			}
+			return nil
+		})
+		err = j.Group(1).SetHardState(HardState{Term: 1})
+		require.ErrorIs(t, err, ErrPoisoned)
+		require.ErrorContains(t, err, "the disk hangs")
+		require.ErrorContains(t, <-ended, "the disk hangs")
+		close(release)
+		require.NoError(t, j.Close())
+		require.Zero(t, j.Group(1).HardState().Term, "a write that was given up as unknown became visible")
 	})
-	err = j.Group(1).SetHardState(HardState{Term: 1})
-	require.ErrorIs(t, err, ErrPoisoned)
-	require.ErrorContains(t, err, "the disk hangs")
-	require.ErrorContains(t, <-ended, "the disk hangs")
-	close(release)
-	require.NoError(t, j.Close())
-	require.Zero(t, j.Group(1).HardState().Term, "a write that was given up as unknown became visible")
 }
 
 // Otherwise the frontend of such a host would keep the queues that it pushes, and could not read its files.
 func TestHungDiskEndsAHostThatWritesNothing(t *testing.T) {
-	disk := memdisk.New()
-	host, ended := failingHost(t, disk)
-	cfg := smallConfig()
-	cfg.WriteDeadline = 50 * time.Millisecond
-	j, err := Open(host, testDir, cfg)
-	require.NoError(t, err)
-	var why error
-	disk.SetFault(func(op memdisk.Op) error {
-		if op.Kind == memdisk.OpOpen && path.Base(op.Name) == lockName {
-			why = <-ended
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		host, ended := failingHost(t, disk)
+		cfg := smallConfig()
+		cfg.WriteDeadline = 50 * time.Millisecond
+		j, err := Open(host, testDir, cfg)
+		require.NoError(t, err)
+		var why error
+		disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpOpen && path.Base(op.Name) == lockName {
+				why = <-ended
+			}
+			return nil
+		})
+		require.NoError(t, j.CheckDir())
+		require.ErrorContains(t, why, "the disk hangs: a check of")
+		require.NoError(t, j.Close())
 	})
-	require.NoError(t, j.CheckDir())
-	require.ErrorContains(t, why, "the disk hangs: a check of")
-	require.NoError(t, j.Close())
 }
 
 // TestAPauseIsNotTakenForAHungDisk lets hours pass between any two looks at the clock, as on a host that is suspended.

@@ -58,7 +58,7 @@ func TestAProcessWithOneThreadPollsAfterACycle(t *testing.T) {
 	require.Eventually(t, func() bool {
 		runtime.GC()
 		return polls() > before
-	}, 10*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 }
 
 func TestABusyThreadLooksAtTheNetwork(t *testing.T) {

@@ -32,9 +32,10 @@ func idleSystem(*exam.Exam) (testrun.System, error) {
 func TestWhatTestsLeaveBehindEndsWithThem(t *testing.T) {
 	t.Parallel()
 	trace := filepath.Join(t.TempDir(), "trace")
+	const script = `while sleep 0.05; do echo >> "$0"; done & until [ -s "$0" ]; do sleep 0.05; done; echo passed`
 	c := &Config{NewSystem: idleSystem, Flags: Flags{
 		Queue: []string{"orders"},
-		Tests: []string{"sh", "-c", `while sleep 0.05; do echo >> "$0"; done & sleep 0.2; echo passed`, trace},
+		Tests: []string{"sh", "-c", script, trace},
 	}}
 	x := examination{Config: c, g: &cli.Global{Stdout: io.Discard, Stderr: io.Discard}}
 	run, err := x.runAgain(t.Context(), nil)

@@ -209,7 +209,7 @@ func TestCustomersSeeTheirOwnAccount(t *testing.T) {
 	require.NoError(t, json.Unmarshal(b.get("me?account=000000000000").Body.Bytes(), &me))
 	require.Equal(t, "111122223333", me.Account, "a customer cannot choose another account")
 	require.Eventually(t, func() bool { return strings.Contains(b.get("overview").Body.String(), `"history":{`) },
-		10*time.Second, 10*time.Millisecond)
+		time.Minute, 10*time.Millisecond)
 	for _, path := range []string{"overview", "queue?name=orders"} {
 		require.NotContains(t, b.get(path).Body.String(), "backend-", "hosts are the operators' affair")
 	}

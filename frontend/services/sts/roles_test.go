@@ -1,8 +1,10 @@
 package sts_test
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -59,6 +61,17 @@ func codeOf(t *testing.T, err error) string {
 	var refused smithy.APIError
 	require.ErrorAs(t, err, &refused)
 	return refused.ErrorCode()
+}
+
+// awaitEnded waits until the frontend rejects the session of a client. The tests of package identities bound that delay
+// in virtual time.
+func awaitEnded(t *testing.T, queues *sqs.Client) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		_, err := queues.ListQueues(t.Context(), nil)
+		rejection, ok := errors.AsType[smithy.APIError](err)
+		return ok && slices.Contains(endedCodes, rejection.ErrorCode())
+	}, time.Minute, 50*time.Millisecond, "the session ends")
 }
 
 func TestAUserHasASessionOfARole(t *testing.T) {
@@ -304,10 +317,8 @@ func TestARevokedSessionIsRefused(t *testing.T) {
 			}()
 			time.Sleep(100 * time.Millisecond) // the poll should wait by then, and is refused in either case
 			revoke(w)
-			time.Sleep(2 * time.Second) // the promise
 			for _, at := range []string{endpoint, other} {
-				_, err = queuesOf(at, key).ListQueues(t.Context(), nil)
-				require.Contains(t, endedCodes, codeOf(t, err))
+				awaitEnded(t, queuesOf(at, key))
 			}
 			sender := w.WithServices(t) // without keys
 			sent := sender.Send("SendMessage", `{"QueueUrl":"`+*made.QueueUrl+`","MessageBody":"secret"}`)
@@ -377,7 +388,7 @@ func TestARevokedSessionEndsBesideALockedMessage(t *testing.T) {
 	}()
 	time.Sleep(100 * time.Millisecond)
 	w.SetRole(func(i *catalog.Identity) { i.Trust.Epoch++ })
-	time.Sleep(3 * time.Second)
+	awaitEnded(t, queues)
 	send(sender, "secret")
 	require.Contains(t, endedCodes, codeOf(t, <-polled))
 }

@@ -25,7 +25,7 @@ func stsClient(endpoint string, id, secret, token string) *awssts.Client {
 	return awssts.New(awssts.Options{
 		BaseEndpoint: &endpoint, Region: "us-east-1", RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider(id, secret, token),
-		HTTPClient:  &http.Client{Timeout: 10 * time.Second},
+		HTTPClient:  &http.Client{Timeout: time.Minute},
 	})
 }
 

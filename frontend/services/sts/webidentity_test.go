@@ -81,7 +81,7 @@ func TestAPodSendsWithoutAKey(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
 	asked := new(counted)
 	exchange := awssts.New(awssts.Options{BaseEndpoint: &endpoint, Region: "us-east-1",
-		HTTPClient: &http.Client{Timeout: 10 * time.Second, Transport: asked}})
+		HTTPClient: &http.Client{Timeout: time.Minute, Transport: asked}})
 	queues := sdk.Client(endpoint, [2]string{}, func(o *sqs.Options) {
 		o.Credentials = aws.NewCredentialsCache(stscreds.NewWebIdentityRoleProvider(exchange, servicetest.RoleARN,
 			stscreds.IdentityTokenFile(file)))

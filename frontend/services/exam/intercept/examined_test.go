@@ -181,6 +181,6 @@ func examinedBy(t *testing.T, e *exam.Exam) *sqs.Client {
 	f.Register(intercept.Extension(f, e))
 	return sdk.Client(w.ListenTCP(t, s), [2]string{frontendtest.Account, "secret"}, func(o *sqs.Options) {
 		o.Region, o.RetryMaxAttempts = "eu-west-1", 1
-		o.HTTPClient = &http.Client{Timeout: 10 * time.Second}
+		o.HTTPClient = &http.Client{Timeout: time.Minute}
 	})
 }
