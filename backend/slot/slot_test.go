@@ -267,31 +267,33 @@ func TestOnlyAnAttemptThatMayBeARepeatGoesThroughTheLogOfAnEmptyQueue(t *testing
 }
 
 func TestANewLeaderTakesAnyAttemptForARepeatUntilItHasAppliedEarlierEntries(t *testing.T) {
-	disk := memdisk.New()
-	slots, stop := startOn(t, []*memdisk.Disk{disk})
-	slots[leaderOf(t, slots)].do(t, queue.Command{Kind: queue.KindConfigure,
-		Settings: &queue.Settings{Name: "q.fifo", Version: 9, FIFO: true, RetentionMs: 3600_000}})
-	slots[0].cutLog(t)
-	stop[0]()
-	var started atomic.Pointer[Slot]
-	var held atomic.Bool
-	held.Store(true)
-	defer held.Store(false)
-	disk.SetFault(func(op memdisk.Op) error {
-		for op.Kind == memdisk.OpSync && held.Load() {
-			if time.Sleep(50 * time.Millisecond); started.Load() == nil || !started.Load().replica.IsLeader() {
-				break
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		slots, stop := startOn(t, []*memdisk.Disk{disk})
+		slots[leaderOf(t, slots)].do(t, queue.Command{Kind: queue.KindConfigure,
+			Settings: &queue.Settings{Name: "q.fifo", Version: 9, FIFO: true, RetentionMs: 3600_000}})
+		slots[0].cutLog(t)
+		stop[0]()
+		var started atomic.Pointer[Slot]
+		var held atomic.Bool
+		held.Store(true)
+		defer held.Store(false)
+		disk.SetFault(func(op memdisk.Op) error {
+			for op.Kind == memdisk.OpSync && held.Load() {
+				if time.Sleep(50 * time.Millisecond); started.Load() == nil || !started.Load().replica.IsLeader() {
+					break
+				}
 			}
-		}
-		return nil
+			return nil
+		})
+		slots, _ = startOn(t, []*memdisk.Disk{disk})
+		s, receive := slots[0], &queue.Command{Kind: queue.KindReceive, Partition: partition, SettingsVersion: 9,
+			Receive: &queue.Receive{Max: 1, VisibilityMs: 60_000, AttemptID: "a"}}
+		started.Store(s)
+		require.Eventually(t, s.replica.IsLeader, time.Minute, time.Millisecond)
+		require.Equal(t, MaybeMessages, s.PredictReceive(receive))
+		held.Store(false)
+		s.do(t, queue.Command{Kind: queue.KindExpire}) // an entry of its own term
+		require.Eventually(t, func() bool { return s.PredictReceive(receive) == NoMessage }, time.Minute, time.Millisecond)
 	})
-	slots, _ = startOn(t, []*memdisk.Disk{disk})
-	s, receive := slots[0], &queue.Command{Kind: queue.KindReceive, Partition: partition, SettingsVersion: 9,
-		Receive: &queue.Receive{Max: 1, VisibilityMs: 60_000, AttemptID: "a"}}
-	started.Store(s)
-	require.Eventually(t, s.replica.IsLeader, time.Minute, time.Millisecond)
-	require.Equal(t, MaybeMessages, s.PredictReceive(receive))
-	held.Store(false)
-	s.do(t, queue.Command{Kind: queue.KindExpire}) // an entry of its own term
-	require.Eventually(t, func() bool { return s.PredictReceive(receive) == NoMessage }, time.Minute, time.Millisecond)
 }

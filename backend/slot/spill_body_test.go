@@ -21,13 +21,15 @@ func (s *Slot) evictEight(t *testing.T) {
 
 func TestADamagedBodyComesFromAnotherHost(t *testing.T) {
 	t.Parallel()
-	slots, disks := startThree(t)
-	at := leaderOf(t, slots)
-	slots[at].fillUp(t, 8)
-	slots[at].evictEight(t)
-	segment := storedSegments(t, slots, slots[at])[0]
-	rotSegment(t, slots[at], disks[at], &segment, segment.Size/3)
-	slots[at].receiveAll(t, 8)
+	synctest.Test(t, func(t *testing.T) {
+		slots, disks := startThree(t)
+		at := leaderOf(t, slots)
+		slots[at].fillUp(t, 8)
+		slots[at].evictEight(t)
+		segment := storedSegments(t, slots, slots[at])[0]
+		rotSegment(t, slots[at], disks[at], &segment, segment.Size/3)
+		slots[at].receiveAll(t, 8)
+	})
 }
 
 func TestConsumersWaitForABodyThatNoHostCanRead(t *testing.T) {

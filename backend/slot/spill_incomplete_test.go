@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -21,60 +22,62 @@ import (
 // is down. The slot needs the follower, and the follower needs a snapshot.
 func TestLostSegmentsStopNoOtherQueue(t *testing.T) {
 	t.Parallel()
-	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
-	slots, stop := startOn(t, disks, noTrailingLog)
-	at := leaderOf(t, slots)
-	leader, behind, third := slots[at], (at+1)%3, (at+2)%3
-	settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: 3600_000}
-	leader.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings})
-	sent := uint64(0)
-	send := func(messages int, to ...*Slot) {
-		for range messages {
-			leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
-				Sends: []queue.Send{{Body: binary.BigEndian.AppendUint64(nil, sent)}}})
-			sent++
+	synctest.Test(t, func(t *testing.T) {
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
+		slots, stop := startOn(t, disks, noTrailingLog)
+		at := leaderOf(t, slots)
+		leader, behind, third := slots[at], (at+1)%3, (at+2)%3
+		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: 3600_000}
+		leader.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings})
+		sent := uint64(0)
+		send := func(messages int, to ...*Slot) {
+			for range messages {
+				leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
+					Sends: []queue.Send{{Body: binary.BigEndian.AppendUint64(nil, sent)}}})
+				sent++
+			}
+			last := leader.replica.Status().LastIndex
+			for _, s := range to {
+				require.Eventually(t, func() bool { return s.replica.Status().AppliedIndex >= last }, time.Minute,
+					time.Millisecond)
+			}
 		}
-		last := leader.replica.Status().LastIndex
-		for _, s := range to {
-			require.Eventually(t, func() bool { return s.replica.Status().AppliedIndex >= last }, time.Minute,
-				time.Millisecond)
+		send(20, slots...)
+		require.NoError(t, slots[behind].replica.Snapshot())
+		send(10, slots...)
+		stop[behind]()
+		send(50)
+		require.Eventually(t, func() bool { return leader.store.Len() > 3 }, time.Minute, time.Millisecond)
+		for range 2 { // the log stays behind the older snapshot
+			send(1, slots[third])
+			require.NoError(t, leader.replica.Snapshot())
 		}
-	}
-	send(20, slots...)
-	require.NoError(t, slots[behind].replica.Snapshot())
-	send(10, slots...)
-	stop[behind]()
-	send(50)
-	require.Eventually(t, func() bool { return leader.store.Len() > 3 }, time.Minute, time.Millisecond)
-	for range 2 { // the log stays behind the older snapshot
-		send(1, slots[third])
-		require.NoError(t, leader.replica.Snapshot())
-	}
-	stop[third]()
-	stop[at]()
-	leader.rot(t, disks[at])
+		stop[third]()
+		stop[at]()
+		leader.rot(t, disks[at])
 
-	without := slices.Clone(disks)
-	without[third] = nil
-	slots, stop = startOn(t, without, noTrailingLog)
-	other := queue.Command{Partition: queue.PartitionID{Queue: 99}, Kind: queue.KindConfigure, Settings: settings}
-	require.Eventually(t, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := slots[at].replica.Propose(ctx, other.Encode())
-		return err == nil
-	}, 30*time.Second, 10*time.Millisecond, "the slot works")
+		without := slices.Clone(disks)
+		without[third] = nil
+		slots, stop = startOn(t, without, noTrailingLog)
+		other := queue.Command{Partition: queue.PartitionID{Queue: 99}, Kind: queue.KindConfigure, Settings: settings}
+		require.Eventually(t, func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := slots[at].replica.Propose(ctx, other.Encode())
+			return err == nil
+		}, 30*time.Second, 10*time.Millisecond, "the slot works")
 
-	folders, err := slots[behind].replica.DirsSetAside()
-	require.NoError(t, err)
-	require.Len(t, folders, 1)
-	require.Contains(t, slots[behind].describeSetAside()[0], folders[0])
-	require.Equal(t, 30, messagesIn(t, disks[behind], folders[0]), "the follower's copies are kept")
+		folders, err := slots[behind].replica.DirsSetAside()
+		require.NoError(t, err)
+		require.Len(t, folders, 1)
+		require.Contains(t, slots[behind].describeSetAside()[0], folders[0])
+		require.Equal(t, 30, messagesIn(t, disks[behind], folders[0]), "the follower's copies are kept")
 
-	stop[at]()
-	stop[behind]()
-	slots, _ = startOn(t, disks)
-	require.Len(t, slots[leaderOf(t, slots)].receiveNumbers(t, sent-1), int(sent), "the third host has the segments")
+		stop[at]()
+		stop[behind]()
+		slots, _ = startOn(t, disks)
+		require.Len(t, slots[leaderOf(t, slots)].receiveNumbers(t, sent-1), int(sent), "the third host has the segments")
+	})
 }
 
 // messagesIn counts the messages in a folder that was set aside, as chasqui export reads them.
@@ -99,38 +102,42 @@ func messagesIn(t *testing.T, disk *memdisk.Disk, folder string) (messages int) 
 // The leader may have reloaded a segment, and spilled its messages again into the segment that is lost.
 func TestSegmentsThatTheLeaderHasDroppedAreSetAside(t *testing.T) {
 	t.Parallel()
-	slots, disks := startThree(t)
-	at := leaderOf(t, slots)
-	fill(t, slots, slots[at], 200)
-	require.NoError(t, slots[at].replica.Snapshot())
-	for range 2 { // as after a crash
-		require.NoError(t, slots[at].setAside(t.Context(), nil))
-	}
-	folders, err := slots[at].replica.DirsSetAside()
-	require.NoError(t, err)
-	require.Equal(t, 200, messagesIn(t, disks[at], folders[0]))
+	synctest.Test(t, func(t *testing.T) {
+		slots, disks := startThree(t)
+		at := leaderOf(t, slots)
+		fill(t, slots, slots[at], 200)
+		require.NoError(t, slots[at].replica.Snapshot())
+		for range 2 { // as after a crash
+			require.NoError(t, slots[at].setAside(t.Context(), nil))
+		}
+		folders, err := slots[at].replica.DirsSetAside()
+		require.NoError(t, err)
+		require.Equal(t, 200, messagesIn(t, disks[at], folders[0]))
+	})
 }
 
 func TestOnlyAVoterGoesOnWithoutASegment(t *testing.T) {
 	t.Parallel()
-	const number = 65536
-	disks := []*memdisk.Disk{memdisk.New(), memdisk.New()}
-	slots, _ := startOn(t, disks, func(c *replication.Config) {
-		if c.Members = c.Members[:1]; c.HostID != c.Members[0].ID {
-			c.Members, c.Empty, c.Replica = nil, true, number
-			c.IsMember = func(replication.MemberName) bool { return true }
+	synctest.Test(t, func(t *testing.T) {
+		const number = 65536
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New()}
+		slots, _ := startOn(t, disks, func(c *replication.Config) {
+			if c.Members = c.Members[:1]; c.HostID != c.Members[0].ID {
+				c.Members, c.Empty, c.Replica = nil, true, number
+				c.IsMember = func(replication.MemberName) bool { return true }
+			}
+		})
+		leader, learner := slots[leaderOf(t, slots)].replica, slots[1]
+		prepare := func() error {
+			return learner.allowIncompleteInstall(t.Context(), leader.Name(), []queue.Segment{{}}, nil)
 		}
+		require.NoError(t, leader.AddLearner(t.Context(), learner.replica.Name(), 0))
+		require.ErrorIs(t, prepare(), segmentstore.ErrMissing)
+		require.Eventually(t, func() bool { return leader.Promote(t.Context(), learner.replica.Name(), 0) == nil },
+			time.Minute, 10*time.Millisecond)
+		require.NoError(t, prepare())
+		voters, err := learner.replica.QueryPeer(t.Context(), leader.Name(), []byte{0x90})
+		require.NoError(t, err)
+		require.Equal(t, "backend-0\nbackend-1#65536\n", string(voters))
 	})
-	leader, learner := slots[leaderOf(t, slots)].replica, slots[1]
-	prepare := func() error {
-		return learner.allowIncompleteInstall(t.Context(), leader.Name(), []queue.Segment{{}}, nil)
-	}
-	require.NoError(t, leader.AddLearner(t.Context(), learner.replica.Name(), 0))
-	require.ErrorIs(t, prepare(), segmentstore.ErrMissing)
-	require.Eventually(t, func() bool { return leader.Promote(t.Context(), learner.replica.Name(), 0) == nil },
-		time.Minute, 10*time.Millisecond)
-	require.NoError(t, prepare())
-	voters, err := learner.replica.QueryPeer(t.Context(), leader.Name(), []byte{0x90})
-	require.NoError(t, err)
-	require.Equal(t, "backend-0\nbackend-1#65536\n", string(voters))
 }

@@ -70,62 +70,65 @@ func restartWithoutSegments(t *testing.T, slots []*Slot, stop []func(), disks []
 // bodies in another.
 func TestEachLostMessageIsCountedOnce(t *testing.T) {
 	t.Parallel()
-	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
-	slots, stop := startOn(t, disks)
-	leader := slots[leaderOf(t, slots)]
-	leader.fillUp(t, 16)
-	leader.evictEight(t)
-	leader.evictEight(t)
-	leader.do(t, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 8}})
-	const batches = backend.LostPageMax
-	for range batches {
-		sends := slices.Repeat([]queue.Send{{Body: []byte("12345678")}}, queue.BatchMax)
-		leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: sends})
-	}
-	const sent = 16 + batches*queue.BatchMax
-	require.Eventually(t, func() bool { return leader.store.Len() > backend.LostPageMax }, time.Minute, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
+		slots, stop := startOn(t, disks)
+		leader := slots[leaderOf(t, slots)]
+		leader.fillUp(t, 16)
+		leader.evictEight(t)
+		leader.evictEight(t)
+		leader.do(t, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 8}})
+		const batches = backend.LostPageMax
+		for range batches {
+			sends := slices.Repeat([]queue.Send{{Body: []byte("12345678")}}, queue.BatchMax)
+			leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: sends})
+		}
+		const sent = 16 + batches*queue.BatchMax
+		require.Eventually(t, func() bool { return leader.store.Len() > backend.LostPageMax },
+			time.Minute, time.Millisecond)
 
-	slots, stop = restartWithoutSegments(t, slots, stop, disks)
-	at := leaderOf(t, slots)
-	leader = slots[at]
-	lost, counted, pages := leader.listAllLost(t)
-	require.Greater(t, pages, 1)
-	inSegments := 0
-	for segment := range leader.stateSegments().All() {
-		inSegments += segment.Messages
-	}
-	require.Equal(t, inSegments-8, counted, "eight messages are in two segments")
-	require.Eventually(t, func() bool {
-		signal(leader.repairWake)
-		loss := leader.reportedLoss()
-		return loss != nil && loss.Messages == counted
-	}, time.Minute, 100*time.Millisecond)
-	require.Equal(t, counted, leader.UnreadableMessages())
+		slots, stop = restartWithoutSegments(t, slots, stop, disks)
+		at := leaderOf(t, slots)
+		leader = slots[at]
+		lost, counted, pages := leader.listAllLost(t)
+		require.Greater(t, pages, 1)
+		inSegments := 0
+		for segment := range leader.stateSegments().All() {
+			inSegments += segment.Messages
+		}
+		require.Equal(t, inSegments-8, counted, "eight messages are in two segments")
+		require.Eventually(t, func() bool {
+			signal(leader.repairWake)
+			loss := leader.reportedLoss()
+			return loss != nil && loss.Messages == counted
+		}, time.Minute, 100*time.Millisecond)
+		require.Equal(t, counted, leader.UnreadableMessages())
 
-	givenUp := 0
-	const kept = 20 // for the host that is down
-	for i := range lost[:len(lost)-kept] {
-		messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+		givenUp := 0
+		const kept = 20 // for the host that is down
+		for i := range lost[:len(lost)-kept] {
+			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			require.NoError(t, err)
+			require.Empty(t, refusal)
+			require.Equal(t, lost[i].Messages, messages)
+			givenUp += messages
+		}
+		stats, _, err := leader.Stats(t.Context(), partition)
 		require.NoError(t, err)
-		require.Empty(t, refusal)
-		require.Equal(t, lost[i].Messages, messages)
-		givenUp += messages
-	}
-	stats, _, err := leader.Stats(t.Context(), partition)
-	require.NoError(t, err)
-	require.Equal(t, sent-givenUp, stats.Visible)
+		require.Equal(t, sent-givenUp, stats.Visible)
 
-	stop[(at+1)%3]()
-	lost, left, _ := leader.listAllLost(t)
-	require.Len(t, lost, kept)
-	require.Equal(t, counted-givenUp, left, "the count is complete although a host is down")
-	for i := range lost {
-		require.Len(t, lost[i].PossibleHolders, 1)
-		messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
-		require.NoError(t, err)
-		require.Contains(t, refusal, "does not answer")
-		require.Zero(t, messages)
-	}
+		stop[(at+1)%3]()
+		lost, left, _ := leader.listAllLost(t)
+		require.Len(t, lost, kept)
+		require.Equal(t, counted-givenUp, left, "the count is complete although a host is down")
+		for i := range lost {
+			require.Len(t, lost[i].PossibleHolders, 1)
+			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			require.NoError(t, err)
+			require.Contains(t, refusal, "does not answer")
+			require.Zero(t, messages)
+		}
+	})
 }
 
 // Consumers meet one damaged segment. Another, in a file of its own, has not been read since it was written.
@@ -166,28 +169,30 @@ func TestACountOfLostMessagesIsCompleteOrSaysThatItIsNot(t *testing.T) {
 // The latest segments of a log are in memory too, and so are not lost with their file.
 func TestTheLostSegmentsOfALogAreGivenUp(t *testing.T) {
 	t.Parallel()
-	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
-	slots, stop := startOn(t, disks)
-	leader := slots[leaderOf(t, slots)]
-	leader.do(t, queue.Command{Kind: queue.KindConfigure, Settings: &queue.Settings{Name: "q", Version: 1,
-		RetentionMs: 3600_000, Log: queue.LogSettings{Queue: partition.Queue, RetentionMs: 3600_000}}})
-	const sent, inMemory = 8, 3 // each message fills a segment; two recent segments, and the active one
-	for range sent {
-		leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
-			Sends: []queue.Send{{Body: make([]byte, 100_000)}}})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
+		slots, stop := startOn(t, disks)
+		leader := slots[leaderOf(t, slots)]
+		leader.do(t, queue.Command{Kind: queue.KindConfigure, Settings: &queue.Settings{Name: "q", Version: 1,
+			RetentionMs: 3600_000, Log: queue.LogSettings{Queue: partition.Queue, RetentionMs: 3600_000}}})
+		const sent, inMemory = 8, 3 // each message fills a segment; two recent segments, and the active one
+		for range sent {
+			leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
+				Sends: []queue.Send{{Body: make([]byte, 100_000)}}})
+		}
 
-	slots, _ = restartWithoutSegments(t, slots, stop, disks)
-	leader = slots[leaderOf(t, slots)]
-	lost, counted, _ := leader.listAllLost(t)
-	require.Equal(t, sent-inMemory, counted)
-	for i := range lost {
-		messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
-		require.NoError(t, err)
-		require.Empty(t, refusal)
-		require.Equal(t, 1, messages)
-	}
-	require.Len(t, leader.do(t, receiveEight).Messages, inMemory)
+		slots, _ = restartWithoutSegments(t, slots, stop, disks)
+		leader = slots[leaderOf(t, slots)]
+		lost, counted, _ := leader.listAllLost(t)
+		require.Equal(t, sent-inMemory, counted)
+		for i := range lost {
+			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			require.NoError(t, err)
+			require.Empty(t, refusal)
+			require.Equal(t, 1, messages)
+		}
+		require.Len(t, leader.do(t, receiveEight).Messages, inMemory)
+	})
 }
 
 func TestTheLossesOfManyQueuesAreCountedTogether(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,7 +21,6 @@ import (
 	"chasqui/node/level"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
-	"chasqui/node/nodetest/ports"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
@@ -35,18 +35,22 @@ func startThree(t *testing.T) (slots []*Slot, disks []*memdisk.Disk) {
 }
 
 // startOn starts the hosts of a slot on their disks. The functions stop one host each. A host without a disk is down.
+// It must be called in a bubble of synctest: in real time, a busy machine would cause elections.
 func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Config)) (slots []*Slot, stop []func()) {
 	t.Helper()
+	const journalSegmentBytes = 1 << 20
+	network := new(nodetest.MemoryNetwork)
 	addresses := map[string]string{}
 	config := replication.DefaultConfig()
 	config.GroupID, config.Name, config.InitialLevel = 1, "slot-0", func() int { return level.Newest }
+	config.BatchBytesMax = journalSegmentBytes / 4
 	var begin []func()
 	for i := range disks {
 		id := fmt.Sprintf("backend-%d", i)
 		config.Members = append(config.Members, replication.Member{ID: id})
-		host := nodetest.RealHost(t)
+		host := nodetest.MemoryHost(t, id, network)
 		host.Disk = disks[i]
-		listener, err := host.Network.Listen(ports.ForTest(t)) // the others still dial it when the host is down
+		listener, err := host.Network.Listen("127.0.0.1:0")
 		require.NoError(t, err)
 		addresses[id] = listener.Addr().String()
 		begin = append(begin, func() {
@@ -55,7 +59,9 @@ func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Co
 				slots, stop = append(slots, nil), append(stop, nil)
 				return
 			}
-			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
+			limits := wal.DefaultConfig()
+			limits.SegmentBytes = journalSegmentBytes
+			journal, err := wal.Open(host, "journal", limits)
 			require.NoError(t, err)
 			server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
 			groups := replication.NewGroups(host, server, client, journal, "snapshots", func(id string) (string, bool) {
@@ -143,56 +149,60 @@ func (s *Slot) rot(t *testing.T, disk *memdisk.Disk) {
 // The leader's copies of all stored messages rot. It gets them from another host, and consumers notice nothing.
 func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 	t.Parallel()
-	slots, disks := startThree(t)
-	at := leaderOf(t, slots)
-	leader := slots[at]
-	const messages = 300
-	fill(t, slots, leader, messages)
-	leader.rot(t, disks[at])
-	next := uint64(0)
-	for next < messages {
-		receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
-			Receive: &queue.Receive{Max: 10, VisibilityMs: 60_000}}
-		if leader.PredictReceive(&receive) == MessagesOnDisk {
-			require.NoError(t, node.Wait(t.Context(), leader.host.Clock, time.Millisecond))
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		slots, disks := startThree(t)
+		at := leaderOf(t, slots)
+		leader := slots[at]
+		const messages = 300
+		fill(t, slots, leader, messages)
+		leader.rot(t, disks[at])
+		next := uint64(0)
+		for next < messages {
+			receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
+				Receive: &queue.Receive{Max: 10, VisibilityMs: 60_000}}
+			if leader.PredictReceive(&receive) == MessagesOnDisk {
+				require.NoError(t, node.Wait(t.Context(), leader.host.Clock, time.Millisecond))
+				continue
+			}
+			result := leader.do(t, receive)
+			for i := range result.Messages {
+				require.Equal(t, next, binary.BigEndian.Uint64(result.Messages[i].Body))
+				next++
+			}
 		}
-		result := leader.do(t, receive)
-		for i := range result.Messages {
-			require.Equal(t, next, binary.BigEndian.Uint64(result.Messages[i].Body))
-			next++
-		}
-	}
-	require.Positive(t, leader.segmentsFromPeers.Load())
+		require.Positive(t, leader.segmentsFromPeers.Load())
+	})
 }
 
 // A follower needs the segments of a snapshot, and both its own copies and the leader's have rotted. The third host has
 // them.
 func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
 	t.Parallel()
-	slots, disks := startThree(t)
-	at := leaderOf(t, slots)
-	leader, follower := slots[at], slots[(at+1)%3]
-	fill(t, slots, leader, 300)
-	var runs []queue.Segment
-	for run := range leader.stateSegments().All() {
-		for _, slot := range slots {
-			require.Eventually(t, func() bool { return slot.store.Has(&run) }, time.Minute, 10*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		slots, disks := startThree(t)
+		at := leaderOf(t, slots)
+		leader, follower := slots[at], slots[(at+1)%3]
+		fill(t, slots, leader, 300)
+		var runs []queue.Segment
+		for run := range leader.stateSegments().All() {
+			for _, slot := range slots {
+				require.Eventually(t, func() bool { return slot.store.Has(&run) }, time.Minute, 10*time.Millisecond)
+			}
+			runs = append(runs, run)
 		}
-		runs = append(runs, run)
-	}
-	leader.rot(t, disks[at])
-	follower.rot(t, disks[(at+1)%3])
-	for i := range runs {
-		_, err := follower.store.Get(&runs[i])
-		require.ErrorIs(t, err, segmentstore.ErrMissing)
-	}
-	lost, err := follower.copySegments(t.Context(), leader.replica.Name(), runs,
-		follower.noteFetched, func(int64) {})
-	require.NoError(t, err)
-	require.Empty(t, lost)
-	for i := range runs {
-		_, err := follower.store.Get(&runs[i])
+		leader.rot(t, disks[at])
+		follower.rot(t, disks[(at+1)%3])
+		for i := range runs {
+			_, err := follower.store.Get(&runs[i])
+			require.ErrorIs(t, err, segmentstore.ErrMissing)
+		}
+		lost, err := follower.copySegments(t.Context(), leader.replica.Name(), runs,
+			follower.noteFetched, func(int64) {})
 		require.NoError(t, err)
-	}
+		require.Empty(t, lost)
+		for i := range runs {
+			_, err := follower.store.Get(&runs[i])
+			require.NoError(t, err)
+		}
+	})
 }

@@ -222,12 +222,14 @@ func TestAFullDiskRefusesOnlyNewSegmentsAndStopsNoEntries(t *testing.T) {
 }
 
 func TestRefusedProposalsAreNotRepeatedAtOnce(t *testing.T) {
-	slots, _ := startThree(t)
-	follower := slots[slices.IndexFunc(slots, func(s *Slot) bool { return !s.replica.IsLeader() })]
-	start, purge := time.Now(), queue.Command{Partition: partition, Kind: queue.KindPurge}
-	_, err := follower.proposeAll(t.Context(), []queue.Command{purge, purge})
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, time.Since(start), notLeaderPause)
+	synctest.Test(t, func(t *testing.T) {
+		slots, _ := startThree(t)
+		follower := slots[slices.IndexFunc(slots, func(s *Slot) bool { return !s.replica.IsLeader() })]
+		start, purge := time.Now(), queue.Command{Partition: partition, Kind: queue.KindPurge}
+		_, err := follower.proposeAll(t.Context(), []queue.Command{purge, purge})
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, time.Since(start), notLeaderPause)
+	})
 }
 
 // restoreFromItself restores the present state, as a restart does.

@@ -149,42 +149,44 @@ func TestLostMessagesAreCountedInInheritedSegments(t *testing.T) {
 // A follower misses a split, which was not prepared, and a purge of the parent. Its segments now belong to the child.
 func TestAReplicaThatHasMissedASplitKeepsTheInheritedSegments(t *testing.T) {
 	t.Parallel()
-	atNewest := func(c *replication.Config) { c.Level = func() int { return level.Newest } }
-	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
-	slots, stop := startOn(t, disks, noTrailingLog, atNewest)
-	at := leaderOf(t, slots)
-	behind := (at + 1) % 3
-	slots[at].fillGrouped(t)
-	storedSegments(t, slots, slots[at])
-	require.NoError(t, slots[behind].replica.Snapshot())
-	stop[behind]()
-	slots[at].awaitSplit(t)
-	slots[at].do(t, queue.Command{Kind: queue.KindPurge, SettingsVersion: 2})
-	slots[at].cutLog(t)
-	slots[at].sweep()
-	for _, end := range stop {
-		end()
-	}
-
-	disks[(at+2)%3] = nil
-	disks[behind].SetFault(func(op memdisk.Op) error { // so that it cannot install the snapshot yet
-		if op.Kind == memdisk.OpCreate && segmentstore.IsFile(op.Name) {
-			return node.ErrDiskFull
+	synctest.Test(t, func(t *testing.T) {
+		atNewest := func(c *replication.Config) { c.Level = func() int { return level.Newest } }
+		disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
+		slots, stop := startOn(t, disks, noTrailingLog, atNewest)
+		at := leaderOf(t, slots)
+		behind := (at + 1) % 3
+		slots[at].fillGrouped(t)
+		storedSegments(t, slots, slots[at])
+		require.NoError(t, slots[behind].replica.Snapshot())
+		stop[behind]()
+		slots[at].awaitSplit(t)
+		slots[at].do(t, queue.Command{Kind: queue.KindPurge, SettingsVersion: 2})
+		slots[at].cutLog(t)
+		slots[at].sweep()
+		for _, end := range stop {
+			end()
 		}
-		return nil
-	})
-	slots, _ = startOn(t, disks, noTrailingLog, atNewest)
-	leader, follower := slots[at], slots[behind]
-	require.Eventually(t, func() bool { return follower.otherLeader() != "" }, time.Minute, time.Millisecond)
-	held := follower.store.Len()
-	_, err := follower.freeDropped(t.Context(), leader.replica.Name())
-	require.NoError(t, err)
-	require.Greater(t, follower.store.Len(), held*3/4)
 
-	disks[behind].SetFault(nil)
-	require.Eventually(t, follower.replica.Ready, time.Minute, time.Millisecond)
-	follower.sweep()
-	require.Empty(t, follower.missingSegments())
-	require.Less(t, follower.store.Len(), held*3/2, "it has not copied them again")
-	leader.drainHalf(t, splitChild)
+		disks[(at+2)%3] = nil
+		disks[behind].SetFault(func(op memdisk.Op) error { // so that it cannot install the snapshot yet
+			if op.Kind == memdisk.OpCreate && segmentstore.IsFile(op.Name) {
+				return node.ErrDiskFull
+			}
+			return nil
+		})
+		slots, _ = startOn(t, disks, noTrailingLog, atNewest)
+		leader, follower := slots[at], slots[behind]
+		require.Eventually(t, func() bool { return follower.otherLeader() != "" }, time.Minute, time.Millisecond)
+		held := follower.store.Len()
+		_, err := follower.freeDropped(t.Context(), leader.replica.Name())
+		require.NoError(t, err)
+		require.Greater(t, follower.store.Len(), held*3/4)
+
+		disks[behind].SetFault(nil)
+		require.Eventually(t, follower.replica.Ready, time.Minute, time.Millisecond)
+		follower.sweep()
+		require.Empty(t, follower.missingSegments())
+		require.Less(t, follower.store.Len(), held*3/2, "it has not copied them again")
+		leader.drainHalf(t, splitChild)
+	})
 }

@@ -4,26 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/server"
 	"chasqui/node"
-	"chasqui/node/real"
+	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
 
-	"chasqui/node/nodetest/ports"
 	"github.com/stretchr/testify/require"
 )
 
-// member is one metadata host with a disk, raft and TCP.
+// member is one metadata host with a disk, raft and RPC.
 type member struct {
 	host     node.Host
 	config   server.Config
@@ -35,24 +34,16 @@ type member struct {
 	server   *server.Server
 }
 
-func newHost(t *testing.T, name, dir string) node.Host {
-	t.Helper()
-	host, err := real.New(real.Options{Name: name, DataDir: dir, LogOutput: io.Discard, Fail: func(err error) {
-		t.Errorf("%s failed: %v", name, err)
-	}})
-	require.NoError(t, err)
-	t.Cleanup(host.Tasks.Stop)
-	return host
-}
-
-func startMembers(t *testing.T, count int, change func(*server.Config)) (members []*member, addresses []string) {
+// startMembers must be called in a bubble of synctest: in real time, a busy machine would cause elections.
+func startMembers(t *testing.T, network *nodetest.MemoryNetwork, count int,
+	change func(*server.Config)) (members []*member, addresses []string) {
 	t.Helper()
 	cfg := server.DefaultConfig()
 	change(&cfg)
 	for i := range count {
-		m := &member{host: newHost(t, fmt.Sprintf("meta-%d", i), t.TempDir())}
+		m := &member{host: nodetest.MemoryHost(t, fmt.Sprintf("meta-%d", i), network)}
 		var err error
-		m.listener, err = m.host.Network.Listen(ports.ForTest(t)) // a restart listens on it again
+		m.listener, err = m.host.Network.Listen("127.0.0.1:0")
 		require.NoError(t, err)
 		members = append(members, m)
 		addresses = append(addresses, m.listener.Addr().String())
@@ -72,7 +63,6 @@ func (m *member) start(t *testing.T) {
 	t.Helper()
 	journal := wal.DefaultConfig()
 	journal.SegmentBytes, journal.FrameBytes, journal.RelocateBytes, journal.WatermarkBytes = 4<<20, 1<<20, 1<<20, 1<<20
-	journal.WriteDeadline = time.Minute // other programs may use the disk
 	var err error
 	m.journal, err = wal.Open(m.host, "journal", journal)
 	require.NoError(t, err)
@@ -100,56 +90,59 @@ func (m *member) stop(t *testing.T) {
 	m.server = nil
 }
 
-// TestOverRaft runs three metadata hosts with TCP and disks. Backends register, a queue is created, and the leader
+// TestOverRaft runs three metadata hosts with RPC and journals. Backends register, a queue is created, and the leader
 // stops. No acknowledged change may be lost.
 func TestOverRaft(t *testing.T) {
 	t.Parallel()
-	members, addresses := startMembers(t, 3, func(*server.Config) {})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	host := newHost(t, "outside", "")
-	caller := rpc.NewClient(host, rpc.DefaultConfig())
-	defer caller.Close()
-	beatAll(t, host, caller, addresses)
-	client := metadata.NewClient(host, caller, metadata.At(addresses...))
-	created, err := client.CreateQueue(ctx, metadata.CreateRequest{Account: "111122223333", Name: "q"})
-	require.NoError(t, err)
-	sources, _, err := client.ListSources(ctx, "111122223333", "dead", "", 1)
-	require.NoError(t, err, "every method has a handler")
-	require.Empty(t, sources)
-	require.Equal(t, []uint16{0}, created.Slots)
+	synctest.Test(t, func(t *testing.T) {
+		network := new(nodetest.MemoryNetwork)
+		members, addresses := startMembers(t, network, 3, func(*server.Config) {})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		host := nodetest.MemoryHost(t, "outside", network)
+		caller := rpc.NewClient(host, rpc.DefaultConfig())
+		defer caller.Close()
+		beatAll(t, host, caller, addresses)
+		client := metadata.NewClient(host, caller, metadata.At(addresses...))
+		created, err := client.CreateQueue(ctx, metadata.CreateRequest{Account: "111122223333", Name: "q"})
+		require.NoError(t, err)
+		sources, _, err := client.ListSources(ctx, "111122223333", "dead", "", 1)
+		require.NoError(t, err, "every method has a handler")
+		require.Empty(t, sources)
+		require.Equal(t, []uint16{0}, created.Slots)
 
-	status, err := client.Status(ctx)
-	require.NoError(t, err)
-	require.Equal(t, 1, status.Queues)
-	require.Len(t, status.Slots, 8)
-	leader := -1
-	for i, m := range status.Members {
-		require.True(t, m.Reachable, m.Error)
-		if m.Group.Role == "leader" {
-			leader = i
+		status, err := client.Status(ctx)
+		require.NoError(t, err)
+		require.Equal(t, 1, status.Queues)
+		require.Len(t, status.Slots, 8)
+		leader := -1
+		for i, m := range status.Members {
+			require.True(t, m.Reachable, m.Error)
+			if m.Group.Role == "leader" {
+				leader = i
+			}
 		}
-	}
-	require.NotEqual(t, -1, leader)
-	members[leader].stop(t)
+		require.NotEqual(t, -1, leader)
+		members[leader].stop(t)
 
-	got, err := client.GetQueue(ctx, "111122223333", "q")
-	require.NoError(t, err)
-	require.GreaterOrEqual(t, got.AsOf, created.Version)
-	got.AsOf = 0
-	require.Equal(t, created, got)
-	changed, err := client.SetAttributes(ctx, metadata.SetRequest{Account: "111122223333", Name: "q",
-		Given: []string{"DelaySeconds"}, Attributes: catalog.Attributes{DelaySeconds: 7}})
-	require.NoError(t, err)
-	require.Greater(t, changed.Version, created.Version)
+		got, err := client.GetQueue(ctx, "111122223333", "q")
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, got.AsOf, created.Version)
+		got.AsOf = 0
+		require.Equal(t, created, got)
+		changed, err := client.SetAttributes(ctx, metadata.SetRequest{Account: "111122223333", Name: "q",
+			Given: []string{"DelaySeconds"}, Attributes: catalog.Attributes{DelaySeconds: 7}})
+		require.NoError(t, err)
+		require.Greater(t, changed.Version, created.Version)
 
-	cache, err := metadata.NewCache(host, client, metadata.DefaultCacheConfig())
-	require.NoError(t, err)
-	defer cache.Close()
-	require.NoError(t, cache.Refresh(ctx))
-	require.Len(t, cache.Slots(), 8)
-	require.Equal(t, []string{"backend-1:1", "backend-2:1", "backend-0:1"}, cache.SlotMembers(1))
-	cached, err := cache.Queue(ctx, "111122223333", "q")
-	require.NoError(t, err)
-	require.Equal(t, changed.Attributes, cached.Attributes)
+		cache, err := metadata.NewCache(host, client, metadata.DefaultCacheConfig())
+		require.NoError(t, err)
+		defer cache.Close()
+		require.NoError(t, cache.Refresh(ctx))
+		require.Len(t, cache.Slots(), 8)
+		require.Equal(t, []string{"backend-1:1", "backend-2:1", "backend-0:1"}, cache.SlotMembers(1))
+		cached, err := cache.Queue(ctx, "111122223333", "q")
+		require.NoError(t, err)
+		require.Equal(t, changed.Attributes, cached.Attributes)
+	})
 }
