@@ -70,6 +70,9 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 	var duplicateSince time.Time           // since when a member reports a duplicate of this host, or zero
 	var quorumSince time.Time              // when the round began in which a quorum had responded, or zero
 	states := make(map[string]memberState) // the latest response of each member, from any round
+	// A quorum may have been up since upSince, when the latest round began in which no quorum responded. That round can
+	// fail although the members are up, because of connections and dials that are left from the time when they were down.
+	upSince := began
 	var loggedWait, loggedLoss bool
 	for {
 		queriedAt := clock.Now()
@@ -94,7 +97,9 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 
 		allResponded := len(states) == len(r.otherVoters())
 		hasQuorum := 1+len(states) > len(r.members.latest().Voters)/2
-		if hasQuorum && quorumSince.IsZero() {
+		if !hasQuorum {
+			upSince = queriedAt
+		} else if quorumSince.IsZero() {
 			quorumSince = queriedAt
 		}
 		allLost := allResponded && r.allHaveLostDisks(states)
@@ -103,7 +108,7 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 			quorumSuffices = false // the silent member may have data that a bootstrap would contradict
 		}
 		if !allLost && (allResponded || quorumSuffices) {
-			if err := r.startAfterVerification(states, allResponded, quorumSince); err != nil && ctx.Err() == nil {
+			if err := r.startAfterVerification(states, allResponded, upSince); err != nil && ctx.Err() == nil {
 				r.failToStart(err)
 			}
 			return
@@ -179,9 +184,8 @@ func (r *Replica) allHaveLostDisks(states map[string]memberState) bool {
 }
 
 // startAfterVerification applies the three rules to the responses in states, and starts Raft. allResponded is true if
-// states has every other voter. quorumSince is the time since which a quorum has been responding.
-func (r *Replica) startAfterVerification(states map[string]memberState, allResponded bool,
-	quorumSince time.Time) error {
+// states has every other voter. upSince is the time since which a quorum may have been up.
+func (r *Replica) startAfterVerification(states map[string]memberState, allResponded bool, upSince time.Time) error {
 	if err := r.reportMissingState(states); err != nil {
 		return err
 	}
@@ -200,7 +204,7 @@ func (r *Replica) startAfterVerification(states map[string]memberState, allRespo
 
 	// Rule 1. The timeout of the vote restriction has begun some time ago.
 	now := r.groups.host.Clock.Now()
-	timeoutStart := now.Add(-r.restrictionElapsed(states, now, quorumSince))
+	timeoutStart := now.Add(-r.restrictionElapsed(states, now, upSince))
 
 	// Rules 2 and 3. enterTerm also stores a vote for this replica, so no other candidate gets one in that term.
 	if !allResponded {
@@ -243,7 +247,7 @@ func (r *Replica) reportMissingState(states map[string]memberState) error {
 }
 
 // restrictionElapsed returns how much of peerLogEndTimeout has already elapsed when the replica starts Raft.
-func (r *Replica) restrictionElapsed(states map[string]memberState, now, quorumSince time.Time) time.Duration {
+func (r *Replica) restrictionElapsed(states map[string]memberState, now, upSince time.Time) time.Duration {
 	// The timeout counts from the latest response of a member whose log ends at peerLogEnd. If there is no such member,
 	// all of it has elapsed.
 	sinceResponse := peerLogEndTimeout
@@ -252,10 +256,10 @@ func (r *Replica) restrictionElapsed(states map[string]memberState, now, quorumS
 			sinceResponse = min(sinceResponse, now.Sub(m.receivedAt))
 		}
 	}
-	// The group could have been serving since quorumSince, but this replica has waited for the missing members. That wait
-	// counts against the timeout too.
-	waitedForMissing := min(now.Sub(quorumSince), membersTimeout)
-	return max(sinceResponse, waitedForMissing)
+	// The group could have been serving since upSince, but this replica has waited for the responses of members. That
+	// wait counts against the timeout too.
+	waited := min(now.Sub(upSince), membersTimeout)
+	return max(sinceResponse, waited)
 }
 
 // reportRewind is called for a replica without entries that is about to vote without a rejoin. It warns operators of a

@@ -190,6 +190,22 @@ func TestAnOldCopyElectsNoHostThatLacksTheSameEntries(t *testing.T) {
 	})
 }
 
+// A replica notices a quorum only in its next round of queries. The bound on the wait for a leader has no room for that
+// delay, so it counts towards the timeout of the vote restriction.
+func TestTheVoteRestrictionCountsFromTheReturnOfAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, old, away := oldCopyCluster(t)
+		old.start()
+		time.Sleep(10*rejoinPause + rejoinPause/5) // a round has just failed
+		returned := time.Now()
+		leader.start()
+		away.start()
+		eventually(t, "the replica has started", func() bool { return old.replica.currentRaft() != nil })
+		latest := returned.Add(peerLogEndTimeout)
+		require.WithinRange(t, *old.replica.peerLogEndUntil.Load(), latest.Add(-rejoinPause), latest)
+	})
+}
+
 // If the third host was not there to be asked, the two go on without the operation. When the third returns, it must not
 // drop the operation silently.
 func TestCommittedEntriesAreNotDropped(t *testing.T) {
