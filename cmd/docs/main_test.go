@@ -14,7 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 )
 
 var (
@@ -94,7 +94,7 @@ func TestALessonHasItsTimelineAndLeadsToItsInteractiveVersion(t *testing.T) {
 
 // A reader types words on a page in a folder, and the first link that appears leads to the section about them.
 func TestReadersFindASection(t *testing.T) {
-	browser := nodetest.Browser(t)
+	browser := browsertest.Start(t)
 	t.Chdir("../..")
 	out := t.TempDir()
 	require.NoError(t, run(out))

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"sync"
 
 	"chasqui/node"
 	"chasqui/node/health"
@@ -56,6 +57,9 @@ type Options struct {
 	BeforeExit func(err error)
 }
 
+// memoryMaxAtStart reads the limit once for each process. That takes a dozen files, and a command makes several hosts.
+var memoryMaxAtStart = sync.OnceValue(memoryMax)
+
 // New returns the real machine as a host. It fails if the data folder cannot be made or opened. Stop of the host's
 // Tasks ends its goroutines; nothing else needs to be closed.
 func New(opts Options) (node.Host, error) {
@@ -77,7 +81,7 @@ func New(opts Options) (node.Host, error) {
 		External:     outside{newNames()}, // of its own: users may name very many hosts
 		VirtualIPs:   addresses{},
 		OpenFilesMax: openMax(),
-		MemoryMax:    memoryMax(),
+		MemoryMax:    memoryMaxAtStart(),
 		BootID:       bootID(),
 		Random:       random{},
 		Log:          node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/drill"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 )
 
 // TestTheConsoleWorksOnALongDeadLetterQueue has four times as many dead letters as a host keeps in memory, and a
@@ -24,7 +24,7 @@ import (
 func TestTheConsoleWorksOnALongDeadLetterQueue(t *testing.T) {
 	const length, latest = 8000, 1000
 	const orderID = "0b9f6c1e-7d52-4a38-9c41-5e2f8a6d3b70"
-	v := &visitor{T: t, tab: nodetest.Browser(t), downloads: t.TempDir()}
+	v := &visitor{T: t, tab: browsertest.Start(t), downloads: t.TempDir()}
 	dev := drill.DevOf(t, "--slots=2", "--auth=on", "--admin="+drill.FreeAddress(t))
 	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
 	drill.MustRun(t, "queue create orders --dlq dead --max-receives 1")

@@ -10,12 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/drill"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 )
 
 func TestTheConsoleReplaysDeletedMessages(t *testing.T) {
 	const length = 2500
-	v := &visitor{T: t, tab: nodetest.Browser(t), downloads: t.TempDir()}
+	v := &visitor{T: t, tab: browsertest.Start(t), downloads: t.TempDir()}
 	dev := drill.DevOf(t, "--slots=2", "--auth=on", "--admin="+drill.FreeAddress(t))
 	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
 	defer system.Stop()

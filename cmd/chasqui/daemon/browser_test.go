@@ -20,13 +20,13 @@ import (
 
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/frontend/services/exam"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 )
 
 // TestTheConsoleOpensInABrowser shows each kind of page once, and is short enough for the gate. It fails on an error in
 // a page, and start fails it on a panic in the server.
 func TestTheConsoleOpensInABrowser(t *testing.T) {
-	tab := nodetest.Browser(t)
+	tab := browsertest.Start(t)
 	for _, auth := range []string{"off", "on"} {
 		t.Run("auth "+auth, func(t *testing.T) {
 			v := &visitor{T: t, tab: tab, downloads: t.TempDir()}
@@ -64,7 +64,7 @@ func TestTheConsoleOpensInABrowser(t *testing.T) {
 func TestTheConsoleWorksAfterTheTutorial(t *testing.T) {
 	for _, auth := range []string{"off", "on"} {
 		t.Run("auth "+auth, func(t *testing.T) {
-			v := &visitor{T: t, tab: nodetest.Browser(t), downloads: t.TempDir()}
+			v := &visitor{T: t, tab: browsertest.Start(t), downloads: t.TempDir()}
 			dev := drill.DevOf(t, "--auth="+auth, "--admin="+drill.FreeAddress(t))
 			defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
 			followTutorial(t)

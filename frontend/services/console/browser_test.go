@@ -27,7 +27,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/linearizability"
 	"chasqui/node/health"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
 	"chasqui/sim/scenario"
@@ -37,7 +37,7 @@ import (
 
 // TestInABrowser tries the pages in a real browser. All parts share one, since its start is what takes longest.
 func TestInABrowser(t *testing.T) {
-	browser := nodetest.Browser(t)
+	browser := browsertest.Start(t)
 	require.NoError(t, chromedp.Do(browser))
 	for _, part := range []struct {
 		name string

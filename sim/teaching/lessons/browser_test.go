@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 )
 
 // layoutFaults is a script that lists the texts of the pictures that overlap, or that leave their box or their picture.
@@ -55,7 +55,7 @@ func evaluate[T any](ctx context.Context, t *testing.T, script string) T {
 
 func TestPicturesAreReadableInABrowser(t *testing.T) {
 	const desktop, phone, height = 1300, 390, 900
-	ctx, dir := nodetest.Browser(t), t.TempDir()
+	ctx, dir := browsertest.Start(t), t.TempDir()
 	require.NoError(t, WriteAll(dir))
 	check := func(path string, width int64, script string) {
 		require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(width, height), chromedp.Navigate("file://"+path)))

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	console "chasqui/frontend/services/console/page"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 	"chasqui/sim/scenario"
 	"chasqui/sim/teaching/lessons"
 )
@@ -27,7 +27,7 @@ func evaluate[T any](t *testing.T, body string, scripts ...string) T {
 	for _, name := range scripts {
 		source += read(name)
 	}
-	result, err := chromedp.Run(nodetest.Browser(t), chromedp.Evaluate[T]("(() => {"+source+body+"})()"))
+	result, err := chromedp.Run(browsertest.Start(t), chromedp.Evaluate[T]("(() => {"+source+body+"})()"))
 	require.NoError(t, err)
 	return result
 }
@@ -96,7 +96,7 @@ func TestALinkThatWasCutShortIsRecognised(t *testing.T) {
 		return accepted;`, "address.js", "run.js", "facts.js", "experiments.js")
 	require.Equal(t, []string{"whole", "whole"}, accepted)
 
-	ctx, dir := nodetest.Browser(t), t.TempDir()
+	ctx, dir := browsertest.Start(t), t.TempDir()
 	require.NoError(t, Write(dir, ""))
 	for address, want := range map[string]string{
 		"?a#like%20playground%0": "cut short", "?length=40#queue%20jobs": "cut short", "?experiment=11": "1 to 10",
@@ -284,7 +284,7 @@ func TestCopyingWithoutAClipboardShowsTheText(t *testing.T) {
 
 // The experiment "Destroy a disk" asks the reader to break more hosts.
 func TestProjectorModeShowsTheControlsOfTheChosenHost(t *testing.T) {
-	ctx, dir := nodetest.Browser(t), t.TempDir()
+	ctx, dir := browsertest.Start(t), t.TempDir()
 	require.NoError(t, Write(dir, ""))
 	address := "file://" + filepath.ToSlash(dir) + "/" + IndexFile + "?experiment=8&large"
 	require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1280, 720), chromedp.Navigate(address)))
@@ -299,7 +299,7 @@ func TestProjectorModeShowsTheControlsOfTheChosenHost(t *testing.T) {
 
 // A send that was slow because of a fault is shown until the next fault.
 func TestTheSlowestSendStaysVisible(t *testing.T) {
-	shown, err := chromedp.Run(nodetest.Browser(t), chromedp.Evaluate[string](`(() => { `+read("run.js")+read("facts.js")+`
+	shown, err := chromedp.Run(browsertest.Start(t), chromedp.Evaluate[string](`(() => { `+read("run.js")+read("facts.js")+`
 		const shown = [];
 		for (const [Kind, seconds] of [['fault', 2], ['lift', 1], ['fault', 0.5]]) {
 			const queue = { Name: 'orders', Slowest: seconds * SECOND };
@@ -314,7 +314,7 @@ func TestTheSlowestSendStaysVisible(t *testing.T) {
 // The playground begins with what it is. The first lesson shows on which disks a message is beside its question, and
 // not yet what is wrong with the program.
 func TestReadersSeeFirstWhatTheyNeedFirst(t *testing.T) {
-	ctx, dir := nodetest.Browser(t), t.TempDir()
+	ctx, dir := browsertest.Start(t), t.TempDir()
 	require.NoError(t, Write(dir, ""))
 	require.NoError(t, lessons.WriteAll(dir))
 	see := func(page, expression string) string {
@@ -356,7 +356,7 @@ const stillCluster = `
 // openStillCluster opens the whole page, with stillCluster as its simulator.
 func openStillCluster(t *testing.T) *tab {
 	t.Helper()
-	ctx, dir := nodetest.Browser(t), t.TempDir()
+	ctx, dir := browsertest.Start(t), t.TempDir()
 	page := strings.Replace(fill("", ""), "\nmain();", stillCluster, 1)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, IndexFile), []byte(page), 0o644))
 	p := &tab{t, &site{url: "file://" + filepath.ToSlash(dir) + "/"}, ctx}

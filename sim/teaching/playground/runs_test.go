@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/linearizability"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 	"chasqui/sim"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
@@ -28,7 +28,7 @@ const triesMax = 5
 
 // What the page says about a run in the browser is what the same run shows outside of it.
 func TestThePageSaysWhatTheRunShowed(t *testing.T) {
-	browser := nodetest.Browser(t)
+	browser := browsertest.Start(t)
 	built := buildSite(t)
 	require.NoError(t, chromedp.Do(browser, chromedp.EmulateViewport(1400, 1000)))
 	run := func(name string, test func(p *tab)) {

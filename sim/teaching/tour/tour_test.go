@@ -14,7 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/browsertest"
 	"chasqui/sim/teaching/tour/recorder"
 	"chasqui/sim/wasi"
 )
@@ -152,7 +152,7 @@ func TestTheTrailOfLinksHasNoGap(t *testing.T) {
 	require.Equal(t, `<i>continues in</i> <a href="#backend/server-d">d</a>`, goesOn(parts[1].Cards[0]), "the answer")
 	require.Equal(t, "}", goesOn(parts[2].Cards[0]), "the way ends")
 
-	ctx := nodetest.Browser(t)
+	ctx := browsertest.Start(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), IndexFile))
 	require.NoError(t, err)
 	require.NoError(t, pageTemplate.Execute(file, map[string]any{

@@ -1,6 +1,8 @@
 //go:build !wasip1
 
-package nodetest
+// Package browsertest gives tests a browser. It is apart from package nodetest, so that only the tests which use a
+// browser compile and link chromedp.
+package browsertest
 
 import (
 	"context"
@@ -10,8 +12,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// Browser starts a browser for chromedp, or skips the test if there is none. -short has no browsers.
-func Browser(t *testing.T) context.Context {
+// Start starts a browser for chromedp, or skips the test if there is none. -short has no browsers.
+func Start(t *testing.T) context.Context {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs a browser")
