@@ -60,7 +60,8 @@ type Set[T any] struct {
 // index has all pages of a set, ordered by their first values. No page is empty. A page's first value may change
 // without an update of the index, because the new first value is still between the neighbouring pages.
 type index[T any] struct {
-	*btree.BTreeG[*page[T]]
+	// tree is not embedded, because each promoted method would be compiled for each T.
+	tree *btree.BTreeG[*page[T]]
 	// recent is the page that was searched for most recently, nil if it is not known.
 	recent *page[T]
 
@@ -74,7 +75,7 @@ type index[T any] struct {
 }
 
 func newIndex[T any](tree *btree.BTreeG[*page[T]]) *index[T] {
-	x := &index[T]{BTreeG: tree}
+	x := &index[T]{tree: tree}
 	x.find = func(p *page[T]) bool {
 		x.found = p
 		return false
@@ -112,7 +113,7 @@ func (s *Set[T]) Clone() Set[T] {
 	s.owner = nil // s no longer owns its pages either
 	clone := Set[T]{compare: s.compare, len: s.len, last: s.last}
 	if s.index != nil {
-		clone.index = newIndex(s.index.Clone())
+		clone.index = newIndex(s.index.tree.Clone())
 	}
 	return clone
 }
@@ -240,9 +241,9 @@ func (s *Set[T]) addPage(p *page[T]) {
 		less := func(a, b *page[T]) bool { return compare(&a.values[0], &b.values[0]) < 0 }
 		// The free list of nodes has size 0, because an idle queue should take little memory.
 		s.index = newIndex(btree.NewWithFreeListG(indexDegree, less, btree.NewFreeListG[*page[T]](0)))
-		s.index.ReplaceOrInsert(s.last)
+		s.index.tree.ReplaceOrInsert(s.last)
 	}
-	s.index.ReplaceOrInsert(p)
+	s.index.tree.ReplaceOrInsert(p)
 }
 
 // firstPage returns the first page, or nil if the set is empty.
@@ -250,7 +251,7 @@ func (s *Set[T]) firstPage() *page[T] {
 	if s.index == nil {
 		return s.last
 	}
-	first, _ := s.index.Min()
+	first, _ := s.index.tree.Min()
 	return first
 }
 
@@ -258,7 +259,7 @@ func (s *Set[T]) firstPage() *page[T] {
 // set is empty.
 func (s *Set[T]) ascendPages(start *page[T], visit func(*page[T]) bool) {
 	if s.index != nil {
-		s.index.AscendGreaterOrEqual(start, visit)
+		s.index.tree.AscendGreaterOrEqual(start, visit)
 	} else if start != nil {
 		visit(start)
 	}
@@ -267,7 +268,7 @@ func (s *Set[T]) ascendPages(start *page[T], visit func(*page[T]) bool) {
 // descendPages is like ascendPages, in the opposite order.
 func (s *Set[T]) descendPages(start *page[T], visit func(*page[T]) bool) {
 	if s.index != nil {
-		s.index.DescendLessOrEqual(start, visit)
+		s.index.tree.DescendLessOrEqual(start, visit)
 	} else if start != nil {
 		visit(start)
 	}
@@ -357,8 +358,8 @@ func (s *Set[T]) drop(p *page[T]) {
 		s.last = nil
 		return
 	}
-	s.index.Delete(p)
-	s.last, _ = s.index.Max()
+	s.index.tree.Delete(p)
+	s.last, _ = s.index.tree.Max()
 	if p == s.index.recent {
 		s.index.recent = nil
 	}
@@ -523,7 +524,7 @@ func (s *Set[T]) forgetWanted() { s.owner.wanted = [1]T{} }
 func (s *Set[T]) findPage() *page[T] {
 	x := s.index
 	x.wanted.values = s.owner.wanted[:]
-	x.DescendLessOrEqual(&x.wanted, x.find)
+	x.tree.DescendLessOrEqual(&x.wanted, x.find)
 	found := x.found
 	x.found = nil
 	if found == nil {
@@ -548,7 +549,7 @@ func (s *Set[T]) writable(p *page[T]) *page[T] {
 	capacity := max(len(p.values), min(s.pageValues(), cap(p.values))) // the same as p's, but not beyond a full page
 	copied := &page[T]{owner: s.ownerToken(), values: append(make([]T, 0, capacity), p.values...)}
 	if s.index != nil {
-		s.index.ReplaceOrInsert(copied) // replaces p, which has the same first value
+		s.index.tree.ReplaceOrInsert(copied) // replaces p, which has the same first value
 		if p == s.index.recent {
 			s.index.recent = copied
 		}

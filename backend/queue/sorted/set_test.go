@@ -188,7 +188,7 @@ func TestMemoryFollowsValues(t *testing.T) {
 		s.ReplaceOrInsert(value{key: key})
 	}
 	room := func() (n int) {
-		s.index.Ascend(func(p *page[value]) bool {
+		s.index.tree.Ascend(func(p *page[value]) bool {
 			n += cap(p.values)
 			return true
 		})
