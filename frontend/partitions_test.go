@@ -164,7 +164,7 @@ func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
 	record, ok := w.Catalog.Queue(testAccount, "q")
 	require.True(t, ok)
-	id, machine := queue.PartitionID{Queue: record.ID}, w.Slots[record.Slots[0]]
+	id, machine := queue.PartitionID{Queue: record.ID}, frontendtest.State(w.World, record.Slots[0])
 	migrate := func(step queue.MigrationStep) {
 		w.Mu.Lock()
 		defer w.Mu.Unlock()

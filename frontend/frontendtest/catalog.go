@@ -16,7 +16,7 @@ func (w *World) Apply(command *catalog.Command) (*catalog.Queue, error) {
 	if w.Unreachable {
 		return nil, metadata.ErrUnavailable
 	}
-	result := w.Catalog.Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*catalog.Result)
+	result := catalogOf(w).Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*catalog.Result)
 	switch result.Code {
 	case catalog.OK:
 		return result.Queue, nil
@@ -96,7 +96,7 @@ func (w *World) GetQueue(_ context.Context, account, name string) (*catalog.Queu
 		return nil, metadata.ErrNoSuchQueue
 	}
 	read := *record
-	read.AsOf = w.Catalog.LastVersion()
+	read.AsOf = catalogOf(w).LastVersion()
 	return &read, nil
 }
 
@@ -108,7 +108,7 @@ func (w *World) PresentQueues(_ context.Context, keys []metadata.QueueKey) (pres
 		return nil, metadata.ErrUnavailable
 	}
 	for _, key := range keys {
-		if w.Catalog.IsPresent(key.Account, key.Name) {
+		if catalogOf(w).IsPresent(key.Account, key.Name) {
 			present = append(present, key)
 		}
 	}
@@ -122,7 +122,7 @@ func (w *World) DeletedQueue(_ context.Context, account, name string) (*catalog.
 	if w.Unreachable {
 		return nil, metadata.ErrUnavailable
 	}
-	record, ok := w.Catalog.DeletedQueue(account, name)
+	record, ok := catalogOf(w).DeletedQueue(account, name)
 	if !ok {
 		return nil, metadata.ErrNoSuchQueue
 	}
@@ -135,7 +135,7 @@ func (w *World) IdentityChanges(_ context.Context, after uint64) ([]*catalog.Ide
 	if w.Unreachable {
 		return nil, false, metadata.ErrUnavailable
 	}
-	changed, more := w.Catalog.IdentityChanges(after, metadata.ChangesMax)
+	changed, more := catalogOf(w).IdentityChanges(after, metadata.ChangesMax)
 	return changed, more, nil
 }
 
@@ -164,7 +164,7 @@ func (w *World) ListQueues(_ context.Context, account, prefix, after string,
 	limit int) (names []string, next string, err error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	names, next = page(w.Catalog.List(account, prefix, after, limit))
+	names, next = page(catalogOf(w).List(account, prefix, after, limit))
 	return names, next, nil
 }
 
@@ -178,7 +178,7 @@ func (w *World) SubscriptionsTo(_ context.Context, account, topic, endpoint stri
 	if w.Unreachable {
 		return nil, metadata.ErrUnavailable
 	}
-	all, _ := w.Catalog.Subscriptions(account, catalog.SubscriptionRecord(topic, ""), endpoint, catalog.QueuesMax)
+	all, _ := catalogOf(w).Subscriptions(account, catalog.SubscriptionRecord(topic, ""), endpoint, catalog.QueuesMax)
 	w.SubscriptionsRead.Add(int64(len(all)))
 	return all, nil
 }
@@ -187,7 +187,7 @@ func (w *World) ListSources(_ context.Context, account, deadLetter, after string
 	limit int) (names []string, next string, err error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	names, next = page(w.Catalog.ListSources(account, deadLetter, after, limit))
+	names, next = page(catalogOf(w).ListSources(account, deadLetter, after, limit))
 	return names, next, nil
 }
 
@@ -207,7 +207,7 @@ func (w *World) ListPushed(context.Context) (keys []metadata.QueueKey, err error
 	if w.Unreachable {
 		return nil, metadata.ErrUnavailable
 	}
-	queues, _ := w.Catalog.ListPushed("", "", 100)
+	queues, _ := catalogOf(w).ListPushed("", "", 100)
 	for _, q := range queues {
 		keys = append(keys, metadata.QueueKey{Account: q.Account, Name: q.Name})
 	}

@@ -34,8 +34,8 @@ type World struct {
 	Host node.Host
 
 	Mu       sync.Mutex // guards the fields below
-	Catalog  *catalog.Catalog
-	Slots    [4]*queue.State
+	Catalog  Catalog
+	Slots    [4]Slot
 	history  [4]history.Log
 	changed  chan struct{} // closed and replaced by every command
 	Commands []queue.Command

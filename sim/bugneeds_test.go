@@ -1,4 +1,4 @@
-package bugs_test
+package sim_test
 
 import (
 	"testing"
