@@ -13,8 +13,8 @@
 //   - Runs are checked by the simulator's checkers. A test plants a bug in the product, and the same plan of faults
 //     must find it.
 //
-// The tests run the binary that CHASQUI_BINARY names, and build one if it is not set. With -short, only a small form of
-// TestKillsLoseNothing runs.
+// The tests run the binary that CHASQUI_BINARY names, and build one if it is not set. With -short, only
+// TestKillsLoseNothing starts a cluster, and a small one.
 //
 // Other tests here break real processes for one purpose each, such as lost disks (rejoin_test.go) or bad input on every
 // port (badinput_test.go). "make failpoints" kills processes inside the journal.

@@ -44,7 +44,8 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// skipIfShort skips a test with -short. Only TestKillsLoseNothing is cheap enough to run with every "make test".
+// skipIfShort skips a test with -short. Clusters of processes cost too much for "make test", which has only the small
+// one of TestKillsLoseNothing.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -332,4 +333,26 @@ func (w *workload) finish(t testing.TB) {
 	require.Greater(t, total, 100, "the test has tested something")
 	t.Logf("%d standard messages acknowledged, all received, %d more than once; %d FIFO messages, all in order and once",
 		len(w.sent), twice, total)
+}
+
+func TestTheWorkloadToleratesOnlyARedeliveryAfterTheVisibilityTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		expired := now.Add(-visibilityTimeout)
+		for _, c := range []struct {
+			first  delivery
+			broken []string
+		}{
+			{delivery{messageID: "a", requested: expired}, nil},
+			{delivery{messageID: "b", requested: expired}, []string{"stored twice: group 0"}},
+			{delivery{messageID: "a", requested: expired, deleted: expired},
+				[]string{"delivered after its deletion: group 0"}},
+			{delivery{messageID: "a", requested: now},
+				[]string{"delivered twice within the visibility timeout: group 0"}},
+		} {
+			w := &workload{deliveries: map[string]*delivery{"group 0": &c.first}}
+			w.deliverLocked(types.Message{MessageId: aws.String("a"), Body: aws.String("group 0")}, now)
+			require.Equal(t, c.broken, w.broken)
+		}
+	})
 }
