@@ -24,38 +24,44 @@ func Only[Line any]() kong.Option {
 	return Named[Line](os.Args[1])
 }
 
-// Named returns an option that leaves out all top-level commands but one. It leaves out nothing if no command has the
-// name.
-func Named[Line any](command string) kong.Option {
-	line := reflect.TypeFor[Line]()
-	others, found := otherCommands(line, command)
-	if !found {
-		return kong.IgnoreFields()
+// Named returns an option that leaves out all commands but the one that the first words of a command line name, such as
+// "queue" and "create". It stops at the first word that is not the name of a command, and keeps all commands below.
+func Named[Line any](words ...string) kong.Option {
+	var patterns []string
+	parent := reflect.TypeFor[Line]()
+	for _, word := range words {
+		others, named := otherCommands(parent, word)
+		if named == nil {
+			break
+		}
+		// kong ignores fields by name, so a command stays if a flag of its parent has the same name.
+		flags := flagFields(parent)
+		others = slices.DeleteFunc(others, func(name string) bool { return slices.Contains(flags, name) })
+		patterns = append(patterns, "^"+parent.Name()+`\.(`+strings.Join(others, "|")+")$")
+		parent = named
 	}
-	// kong ignores fields by name, so a command stays if a global flag has the same name.
-	flags := flagFields(line)
-	others = slices.DeleteFunc(others, func(name string) bool { return slices.Contains(flags, name) })
-	return kong.IgnoreFields("^" + line.Name() + `\.(` + strings.Join(others, "|") + ")$")
+	return kong.IgnoreFields(patterns...)
 }
 
-// otherCommands returns the fields of all commands but one, and whether that one exists.
-func otherCommands(line reflect.Type, command string) (others []string, found bool) {
-	for field := range line.Fields() {
+// otherCommands returns the fields of all commands but one, and the type of that one, which is nil if there is none.
+func otherCommands(parent reflect.Type, command string) (others []string, named reflect.Type) {
+	for field := range parent.Fields() {
 		_, isCommand := field.Tag.Lookup("cmd")
 		switch _, embedded := field.Tag.Lookup("embed"); {
 		case embedded:
 			more, among := otherCommands(field.Type, command)
-			others, found = append(others, more...), found || among
+			others = append(others, more...)
+			named = cmp.Or(named, among)
 		case isCommand && strings.EqualFold(cmp.Or(field.Tag.Get("name"), field.Name), command):
-			found = true
+			named = field.Type
 		case isCommand:
 			others = append(others, field.Name)
 		}
 	}
-	return others, found
+	return others, named
 }
 
-// flagFields returns the fields of the flags that all commands have.
+// flagFields returns the fields of a command's own flags, which all commands below it have too.
 func flagFields(line reflect.Type) (names []string) {
 	for field := range line.Fields() {
 		_, isCommand := field.Tag.Lookup("cmd")

@@ -44,3 +44,21 @@ func TestAFlagWithTheNameOfAnotherCommandStays(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "shop", parsed.Global.Context)
 }
+
+func TestOnlyTheNamedSubcommandIsKnown(t *testing.T) {
+	type queueCommand struct {
+		Create struct{} `cmd:""`
+		Delete struct{} `cmd:""`
+	}
+	type nestedLine struct {
+		Queue queueCommand `cmd:""`
+	}
+	known := func(words ...string) (names []string) {
+		for _, command := range kong.Must(&nestedLine{}, Named[nestedLine](words...)).Model.Leaves(false) {
+			names = append(names, command.Name)
+		}
+		return names
+	}
+	require.Equal(t, []string{"delete"}, known("queue", "delete", "create"))
+	require.Equal(t, []string{"create", "delete"}, known("queue", "--help", "delete"))
+}

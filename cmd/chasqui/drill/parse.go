@@ -25,7 +25,7 @@ func OnlyCommandOf(args []string) kong.Option {
 	if len(args) == 0 || hasConfig || slices.Contains(readAllCommands, args[0]) {
 		return kong.IgnoreFields()
 	}
-	return onecommand.Named[app.CommandLine](args[0])
+	return onecommand.Named[app.CommandLine](args...)
 }
 
 // Parse reads a command line as app.Run does, without carrying it out.
