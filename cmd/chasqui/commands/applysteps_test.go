@@ -4,6 +4,7 @@ package commands_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -56,6 +58,22 @@ func (s *stepper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.published = append(s.published, message)
 	assert.NotContains(s.t, drill.RunCommand(s.t, "topic publish orders --attribute a=x "+message), "error")
 	assert.NotContains(s.t, drill.RunCommand(s.t, `topic publish orders --attribute a=z {"b":{"c":"z"}}`), "error")
+}
+
+// requireBodies takes messages from a queue, which must have exactly these.
+func requireBodies(t *testing.T, queue string, want ...string) {
+	t.Helper()
+	var got []string
+	began := time.Now()
+	for wait := "0s"; wait == "0s" || len(got) < len(want) && time.Since(began) < drill.Patience; wait = "1s" {
+		var answer struct{ Messages []struct{ Body string } }
+		printed := drill.MustRun(t, "msg receive "+queue+" -n 10 --delete -o json --wait "+wait)
+		require.NoError(t, json.Unmarshal([]byte(printed), &answer))
+		for _, m := range answer.Messages {
+			got = append(got, m.Body)
+		}
+	}
+	require.ElementsMatch(t, want, got, queue)
 }
 
 func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
@@ -194,19 +212,19 @@ func TestAChangeOfSettingsHasNoHarmfulStateInBetween(t *testing.T) {
 }
 
 func TestASecondApplyChangesNothing(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1", "--push-allow=127.0.0.1/32")
-	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	defer system.Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	t.Setenv("CHASQUI_DATA", dev.Data)
-	apply := "queue apply " + drill.WriteConfig(t, "topics: {news: {displayName: earlier}}") + " " + drill.WriteConfig(t, `
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.StartDev("--push-allow 127.0.0.1/32")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		d.Setenv("CHASQUI_DATA", drill.DevData)
+		d.Write("earlier.yaml", "topics: {news: {displayName: earlier}}")
+		apply := "queue apply earlier.yaml " + drill.WriteConfig(d.T, `
 queues:
   a: {dlq: {name: 2024, maxReceives: "5"}, receiveRate: 60/m, webhookHeaders: "Date, X-Kind",
     paused: "False", partitions: 1}
   b: {redriveAllowPolicy: {redrivePermission: allowAll, sourceQueueArns: []}, kmsDataKeyReusePeriod: 10m, policy: ""}
   c.fifo: {contentBasedDeduplication: "True", maximumMessageSize: 1.048576e6, maximumDelay: 0, retryDelay: 0}
   log: {retention: log}
-  group: {log: log, start: 2026-01-31T12:00:00+01:00}
+  group: {log: log, start: 1999-01-31T12:00:00+01:00}
   latest: {log: log, start: latest}
 topics:
   news:
@@ -217,59 +235,59 @@ topics:
     subscriptions:
       - "arn:aws:sqs:us-east-1:000000000000:a": {raw: "true", filter: {},
           deadLetter: "arn:aws:sqs:us-east-1:000000000000:b"}
-      - https://user:secret@`+dev.Listen+`/news
+      - https://user:secret@`+drill.Address+`/news
   news.fifo: {fifoTopic: true, contentBasedDeduplication: "True", tags: {team: blue}, subscriptions: [c.fifo]}
 `)
-	drill.MustRun(t, apply)
-	require.Equal(t, "queues: nothing to change, 7 as declared\ntopics: nothing to change, 2 as declared\n",
-		drill.MustRun(t, apply))
+		d.MustRun(apply)
+		require.Equal(d, "queues: nothing to change, 7 as declared\ntopics: nothing to change, 2 as declared\n",
+			d.MustRun(apply))
+	})
 }
 
 func TestTheWebhookOfATopicIsDeclared(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1")
-	defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	t.Setenv("CHASQUI_DATA", dev.Data)
-	apply := func(secret string) string {
-		return drill.MustRun(t, "queue apply "+drill.WriteConfig(t, `
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.StartDev("")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		d.Setenv("CHASQUI_DATA", drill.DevData)
+		apply := func(secret string) string {
+			return d.MustRun("queue apply " + drill.WriteConfig(d.T, `
 queues: {q: }
 topics:
   open: {chasquiWebhookSecret: "`+secret+`", subscriptions: {q: {raw: true}}}
   plain: {chasquiWebhookFormat: body}
   signed: {chasquiWebhookFormat: github, chasquiWebhookHeaders: X-Kind}`))
-	}
-	const first, second = "the-first-of-two-secrets", "the-second-of-two-secrets"
-	require.Regexp(t, `subscriber q .*ChasquiWebhookSecret \*+\n`, apply(first), "the secret comes last, and is hidden")
-	require.Contains(t, apply(first), "topics: nothing to change")
-	address := strings.TrimSpace(drill.MustRun(t, "topic webhook open --secret "+first))
-	apply(second)
-	require.Eventually(t, func() bool {
-		answer, err := http.Post(strings.Replace(address, first, second, 1), "text/plain", strings.NewReader("x"))
-		return err == nil && answer.Body.Close() == nil && answer.StatusCode < http.StatusMultipleChoices
-	}, drill.Patience, drill.Patience/1000)
-	require.Contains(t, apply(""), "topics: 1 changed")
-	require.Contains(t, apply(""), "topics: nothing to change")
-	require.Contains(t, drill.MustRun(t, "topic webhook signed --headers X-Kind -o json"), `"secret"`,
-		"it is for signatures")
+		}
+		const first, second = "the-first-of-two-secrets", "the-second-of-two-secrets"
+		require.Regexp(d, `subscriber q .*ChasquiWebhookSecret \*+\n`, apply(first), "the secret comes last, and is hidden")
+		require.Contains(d, apply(first), "topics: nothing to change")
+		address := strings.TrimSpace(d.MustRun("topic webhook open --secret " + first))
+		apply(second)
+		changed := strings.Replace(address, first, second, 1)
+		require.Eventually(d, func() bool {
+			answer, err := d.Browser().Post(changed, "text/plain", strings.NewReader("x"))
+			return err == nil && answer.Body.Close() == nil && answer.StatusCode < http.StatusMultipleChoices
+		}, drill.Patience, drill.Patience/1000)
+		require.Contains(d, apply(""), "topics: 1 changed")
+		require.Contains(d, apply(""), "topics: nothing to change")
+		require.Contains(d, d.MustRun("topic webhook signed --headers X-Kind -o json"), `"secret"`,
+			"it is for signatures")
+	})
 }
 
 func TestAStoredPolicyIsDeclaredAgainWithANotice(t *testing.T) {
-	if !drill.BesideOthers(t) {
-		return
-	}
-	const file = `
+	drill.Run(t, "", func(d *drill.Drill) {
+		const file = `
 queues:
   q: {delay: %d, policy: {Statement: {Effect: Deny, Principal: "*", Action: "sqs:PurgeQueue", Resource: "*",
     Condition: {StringEquals: {"aws:SourceOrgPaths": x}}}}}
 topics:
   t: {subscriptions: [q]}`
-	dev := drill.DevOf(t, "--slots=1",
-		"--queues="+drill.WriteConfig(t, fmt.Sprintf(file, 1))) // without --auth, any policy is stored
-	drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
-	dev = drill.DevOf(t, "--slots=1", "--auth=on", "--data="+dev.Data,
-		"--queues="+drill.WriteConfig(t, fmt.Sprintf(file, 2)))
-	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	system.Stop()
-	require.Contains(t, system.Stdout.String(), "queues: 1 changed\ntopics: nothing to change")
-	require.Contains(t, system.Stderr.String(), "notice: queue q keeps its policy")
+		d.Write("queues.yaml", fmt.Sprintf(file, 1))
+		d.StartDev("--queues queues.yaml").Stop() // without --auth, any policy is stored
+		d.Write("queues.yaml", fmt.Sprintf(file, 2))
+		system := d.StartDev("--queues queues.yaml --auth on")
+		system.Stop()
+		require.Contains(d, system.Stdout.String(), "queues: 1 changed\ntopics: nothing to change")
+		require.Contains(d, system.Stderr.String(), "notice: queue q keeps its policy")
+	})
 }

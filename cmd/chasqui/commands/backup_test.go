@@ -95,19 +95,20 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 }
 
 func TestADamagedBackupIsRefused(t *testing.T) {
-	command := drill.DevOf(t)
-	s := drill.StartSystem(t, command.Listen, command.RunUntil)
-	folder := filepath.Join(t.TempDir(), "monday")
-	require.Contains(t, drill.RunCommand(t, "backup "+folder+" --data "+command.Data), "0 messages and 0 queues")
-	text, err := os.ReadFile(filepath.Join(folder, "manifest.json"))
-	require.NoError(t, err)
-	var manifest backup.Manifest
-	require.NoError(t, json.Unmarshal(text, &manifest))
-	require.NoError(t, os.WriteFile(filepath.Join(folder, manifest.Slots[1].Name), []byte("x"), 0o600))
-	require.Contains(t, drill.RunCommand(t, "restore "+folder+" --data "+command.Data), "it is damaged or incomplete")
-	require.NoError(t, os.Remove(filepath.Join(folder, "manifest.json")))
-	require.Contains(t, drill.RunCommand(t, "restore "+folder+" --data "+command.Data), "the backup was interrupted")
-	s.Stop()
+	drill.Run(t, "", func(d *drill.Drill) {
+		s := d.StartDev("--slots 2")
+		folder := filepath.Join(d.TempDir(), "monday")
+		require.Contains(d, d.Transcript("backup "+folder+" --data "+drill.DevData), "0 messages and 0 queues")
+		text, err := os.ReadFile(filepath.Join(folder, "manifest.json"))
+		require.NoError(d, err)
+		var manifest backup.Manifest
+		require.NoError(d, json.Unmarshal(text, &manifest))
+		require.NoError(d, os.WriteFile(filepath.Join(folder, manifest.Slots[1].Name), []byte("x"), 0o600))
+		require.Contains(d, d.Transcript("restore "+folder+" --data "+drill.DevData), "it is damaged or incomplete")
+		require.NoError(d, os.Remove(filepath.Join(folder, "manifest.json")))
+		require.Contains(d, d.Transcript("restore "+folder+" --data "+drill.DevData), "the backup was interrupted")
+		s.Stop()
+	})
 }
 
 func TestABackupIsCheckedWithoutACluster(t *testing.T) {
@@ -235,11 +236,12 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 }
 
 func TestThePlaceOfABackupMayBeALink(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1")
-	defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
-	latest := filepath.Join(t.TempDir(), "latest")
-	require.NoError(t, os.Symlink(t.TempDir(), latest))
-	drill.MustRun(t, "backup "+latest+" --data "+dev.Data, "restore "+latest+" --check")
-	require.Contains(t, drill.RunCommand(t, "backup "+latest+"/2026/12 --data "+dev.Data), "2026 does not exist")
-	require.Contains(t, drill.RunCommand(t, "restore gs://backups/monday --check"), "neither a directory nor s3://")
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.StartDev("")
+		latest := filepath.Join(d.TempDir(), "latest")
+		require.NoError(d, os.Symlink(d.TempDir(), latest))
+		d.MustRun("backup "+latest+" --data "+drill.DevData, "restore "+latest+" --check")
+		require.Contains(d, d.Transcript("backup "+latest+"/2026/12 --data "+drill.DevData), "2026 does not exist")
+		require.Contains(d, d.Transcript("restore gs://backups/monday --check"), "neither a directory nor s3://")
+	})
 }

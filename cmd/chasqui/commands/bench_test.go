@@ -17,26 +17,27 @@ import (
 )
 
 func TestBenchKeepsARate(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1")
-	defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	var lines []struct {
-		Name      string
-		PerSecond float64 `json:"messages_per_second"`
-		Slowest   float64 `json:"request_max_ms"`
-		Errors    int
-	}
-	_, output, _ := strings.Cut(drill.RunCommand(t, "bench --rate 100 --batch 5 --for 1s --size 16 -o json"), "[")
-	require.NoError(t, json.NewDecoder(strings.NewReader("["+output)).Decode(&lines))
-	require.Len(t, lines, 4)
-	require.LessOrEqual(t, lines[0].PerSecond, 105.0)
-	require.Equal(t, "send to receive", lines[3].Name)
-	for _, line := range lines {
-		require.Zero(t, line.Errors, line.Name)
-		require.Less(t, line.Slowest, float64(drill.Patience.Milliseconds()), line.Name)
-	}
-	require.Contains(t, drill.RunCommand(t, "bench --rate 1 --size 15"), "needs 16 bytes")
-	require.Contains(t, drill.RunCommand(t, "bench --rate=-1"), "--rate -1")
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.StartDev("")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		var lines []struct {
+			Name      string
+			PerSecond float64 `json:"messages_per_second"`
+			Slowest   float64 `json:"request_max_ms"`
+			Errors    int
+		}
+		_, output, _ := strings.Cut(d.Transcript("bench --rate 100 --batch 5 --for 1s --size 16 -o json"), "[")
+		require.NoError(d, json.NewDecoder(strings.NewReader("["+output)).Decode(&lines))
+		require.Len(d, lines, 4)
+		require.LessOrEqual(d, lines[0].PerSecond, 105.0)
+		require.Equal(d, "send to receive", lines[3].Name)
+		for _, line := range lines {
+			require.Zero(d, line.Errors, line.Name)
+			require.Less(d, line.Slowest, float64(drill.Patience.Milliseconds()), line.Name)
+		}
+		require.Contains(d, d.Transcript("bench --rate 1 --size 15"), "needs 16 bytes")
+		require.Contains(d, d.Transcript("bench --rate=-1"), "--rate -1")
+	})
 }
 
 // The server answers no send, so half of them wait for more than half of the time.

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/drill"
 )
 
@@ -84,27 +83,25 @@ func TestWhatCommandsUse(t *testing.T) {
 
 // A command for one cluster on this machine must not do its work in that of the context.
 func TestDataNamesTheCluster(t *testing.T) {
-	if !drill.BesideOthers(t) {
-		return
-	}
-	meant, current := drill.DevOf(t, "--slots=1", "--auth=on"), drill.DevOf(t, "--slots=1")
-	for _, dev := range []*daemon.DevCommand{current, meant} {
-		defer drill.StartSystem(t, dev.Listen, dev.RunUntil).Stop()
-	}
-	require.Contains(t, drill.RunCommand(t, "queue create orders"), current.Listen)
-	require.Contains(t, drill.RunCommand(t, "queue create orders -c local-2"), meant.Listen)
-	there := " --data=" + meant.Data
-	require.Equal(t, "deleted orders\n", drill.RunCommand(t, "queue delete orders"+there))
-	require.Equal(t, "QUEUE\norders\n", drill.RunCommand(t, "queue ls"))
-	require.Equal(t, "QUEUE\n", drill.RunCommand(t, "queue ls"+there))
-	for _, command := range []string{"msg peek orders", "msg tail orders", "queue delete orders"} {
-		require.Contains(t, drill.RunCommand(t, command+there), "queue does not exist", command)
-	}
-	require.Empty(t, drill.RunCommand(t, "completion bash -- queue delete"+there+" ord"))
-	require.Contains(t, drill.RunCommand(t, "queue delete orders --metadata=127.0.0.1:1"),
-		"--metadata is for administrators")
-	require.Contains(t, drill.RunCommand(t, "queue delete orders --data="+t.TempDir()), "contains no cluster")
-	require.Equal(t, "QUEUE\norders\n", drill.RunCommand(t, "queue ls --data="+current.Data))
+	drill.Run(t, "", func(d *drill.Drill) {
+		const meant = "127.0.0.1:4566"
+		defer d.StartDev("").Stop()
+		defer d.StartDev("--data meant --auth on --admin= --listen " + meant).Stop()
+		require.Contains(d, d.Transcript("queue create orders"), drill.Address)
+		require.Contains(d, d.Transcript("queue create orders -c local-2"), meant)
+		const there = " --data=meant"
+		require.Equal(d, "deleted orders\n", d.Transcript("queue delete orders"+there))
+		require.Equal(d, "QUEUE\norders\n", d.Transcript("queue ls"))
+		require.Equal(d, "QUEUE\n", d.Transcript("queue ls"+there))
+		for _, command := range []string{"msg peek orders", "msg tail orders", "queue delete orders"} {
+			require.Contains(d, d.Transcript(command+there), "queue does not exist", command)
+		}
+		require.Empty(d, d.Transcript("completion bash -- queue delete"+there+" ord"))
+		require.Contains(d, d.Transcript("queue delete orders --metadata=127.0.0.1:1"),
+			"--metadata is for administrators")
+		require.Contains(d, d.Transcript("queue delete orders --data="+d.TempDir()), "contains no cluster")
+		require.Equal(d, "QUEUE\norders\n", d.Transcript("queue ls --data="+drill.DevData))
+	})
 }
 
 func TestAContextWithoutAClusterSaysWhatItLacks(t *testing.T) {

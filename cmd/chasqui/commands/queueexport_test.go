@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,24 +25,24 @@ import (
 // TestAnExportHasAllOfTheQueues copies queues from one account to another, and on to a third. Each export is the same,
 // byte for byte.
 func TestAnExportHasAllOfTheQueues(t *testing.T) {
-	file := "testdata/exported.yaml"
-	want, err := os.ReadFile(file)
+	want, err := os.ReadFile("testdata/exported.yaml")
 	require.NoError(t, err)
-	for _, account := range []string{"111122223333", "000000000000"} {
-		dev := drill.DevOf(t, "--slots=1", "--account="+account)
-		system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-		t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-		require.Contains(t, drill.RunCommand(t, "queue apply -f "+file), "queues: 9 created\n")
-		var exported, warnings bytes.Buffer
-		require.NoError(t, app.Run([]string{"queue", "export"}, &exported, &warnings, nil))
-		require.Equal(t, string(want), exported.String())
-		require.Equal(t, "warning: encrypted with the KMS key alias/bills, which a destination with --kms also needs: "+
-			"bills.fifo\n", warnings.String())
-		file = filepath.Join(t.TempDir(), "queues.yaml")
-		require.NoError(t, os.WriteFile(file, exported.Bytes(), 0o600))
-		require.Contains(t, drill.RunCommand(t, "queue apply -f "+file), "queues: nothing to change, 9 as declared\n")
-		system.Stop()
-	}
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		d.Write("queues.yaml", string(want))
+		for _, account := range []string{"111122223333", "000000000000"} {
+			system := d.StartDev("--account " + account + " --data " + account)
+			require.Contains(d, d.Transcript("queue apply -f queues.yaml"), "queues: 9 created\n")
+			var exported, warnings bytes.Buffer
+			require.NoError(d, d.Execute(d.Context(), "queue export", &exported, &warnings))
+			require.Equal(d, string(want), exported.String())
+			require.Equal(d, "warning: encrypted with the KMS key alias/bills, which a destination with --kms also "+
+				"needs: bills.fifo\n", warnings.String())
+			d.Write("queues.yaml", exported.String())
+			require.Contains(d, d.Transcript("queue apply -f queues.yaml"), "queues: nothing to change, 9 as declared\n")
+			system.Stop()
+		}
+	})
 }
 
 // amazon answers as Amazon SQS does (docs/sqs-behaviour.md). It has many queues named plain-N, and some odd ones.

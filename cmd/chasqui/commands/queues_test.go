@@ -14,15 +14,7 @@ import (
 
 // TestApply plays testdata/apply.txt, as TestConsole does with another script.
 func TestApply(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1", "--cooldown=0s")
-	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	defer system.Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	testdata, err := filepath.Abs("testdata")
-	require.NoError(t, err)
-	mask := drill.NewMask(dev.Listen, dev.Data)
-	mask.Fixed = strings.NewReplacer(dev.Listen, "ADDRESS", dev.Data, "FOLDER", testdata, "testdata")
-	playScript(t, "testdata/apply.txt", mask)
+	withScripts(t, func(d scriptedDrill) { d.play("apply.txt") })
 }
 
 func TestMistakesInDeclaredQueuesAreFoundBeforeTheStart(t *testing.T) {
@@ -36,29 +28,29 @@ func TestMistakesInDeclaredQueuesAreFoundBeforeTheStart(t *testing.T) {
 // TestSystemsHaveTheirQueuesFromTheStart also where the way to the service is not plain: it asks for a signature and
 // for TLS, and believes that a proxy is on this machine.
 func TestSystemsHaveTheirQueuesFromTheStart(t *testing.T) {
-	address := drill.FreeAddress(t)
-	args, _ := drill.Certified(t, address)
-	config := drill.WriteConfig(t, "dev: {queues: {orders: {delay: 5s}}, topics: {news: {subscriptions: [orders]}}}")
-	dev := drill.DevOf(t, append(args, "--slots=1", "--auth=on", "--trusted-proxies=127.0.0.1", "--config="+config)...)
-	system := drill.StartSystem(t, address, dev.RunUntil)
-	system.Stop()
-	require.Contains(t, system.Stdout.String(), "created  orders  DelaySeconds 5\nqueues: 1 created\n"+
-		"created  topic news  subscriber orders notifications\ntopics: 1 created\n\nchasqui is ready at https://localhost")
+	elasticMQ, err := filepath.Abs("testdata/elasticmq.conf")
+	require.NoError(t, err)
+	drill.Run(t, "", func(d *drill.Drill) {
+		secure, _ := drill.Certified(d.T, drill.Address)
+		config := drill.WriteConfig(d.T, "dev: {queues: {orders: {delay: 5s}}, topics: {news: {subscriptions: [orders]}}}")
+		system := d.StartDev(strings.Join(secure, " ") + " --auth on --trusted-proxies 127.0.0.1 --config " + config)
+		system.Stop()
+		require.Contains(d, system.Stdout.String(), "created  orders  DelaySeconds 5\nqueues: 1 created\n"+
+			"created  topic news  subscriber orders notifications\ntopics: 1 created\n\nchasqui is ready at https://localhost")
 
-	args = []string{"--data=" + dev.Data, "--listen=" + address, "--slots=1", "--public-url=https://sqs.example.org",
-		"--queues=testdata/elasticmq.conf"}
-	system = drill.StartSystem(t, address, drill.DevOf(t, args...).RunUntil)
-	system.Stop()
-	require.Contains(t, system.Stdout.String(), "queues: 4 created\n")
-	require.Contains(t, system.Stderr.String(), ": mails: copyTo = audit has no effect")
+		const public = "--public-url https://sqs.example.org"
+		system = d.StartDev(public + " --queues " + elasticMQ)
+		system.Stop()
+		require.Contains(d, system.Stdout.String(), "queues: 4 created\n")
+		require.Contains(d, system.Stderr.String(), ": mails: copyTo = audit has no effect")
 
-	args[len(args)-1] = "--config=" + drill.WriteConfig(t, "queues: {orders: {partitions: 7}}")
-	system = drill.StartSystem(t, address, drill.DevOf(t, args...).RunUntil)
-	defer system.Stop()
-	require.Contains(t, system.Stderr.String(), "ChasquiPartitions is 1 and cannot be changed to 7",
-		"and it serves what it has")
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+address)
-	require.Equal(t, "QUEUE\naudit\ninvoices.fifo\nmails\nmails-dead\norders\n", drill.RunCommand(t, "queue ls"))
+		system = d.StartDev(public + " --config " + drill.WriteConfig(d.T, "queues: {orders: {partitions: 7}}"))
+		defer system.Stop()
+		require.Contains(d, system.Stderr.String(), "ChasquiPartitions is 1 and cannot be changed to 7",
+			"and it serves what it has")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		require.Equal(d, "QUEUE\naudit\ninvoices.fifo\nmails\nmails-dead\norders\n", d.Transcript("queue ls"))
+	})
 }
 
 func TestQueuesDoNotComeFromTheStandardInput(t *testing.T) {

@@ -5,6 +5,7 @@ package commands_test
 import (
 	"context"
 	"crypto/rand"
+	"encoding/base32"
 	"fmt"
 	"io"
 	"io/fs"
@@ -63,7 +64,7 @@ func TestAReplaySelectsByTimeUserAndContent(t *testing.T) {
 
 		d.Run("msg send payments " + orders(0, 20) + shop)
 		consumeAll(d, "payments"+billing)
-		time.Sleep(time.Hour)
+		time.Sleep(4 * time.Minute)
 		d.Run("msg send payments " + orders(20, 10) + shop)
 		consumeAll(d, "payments"+shipping)
 		d.Run("msg send payments " + orders(30, 40) + shop)
@@ -77,11 +78,11 @@ func TestAReplaySelectsByTimeUserAndContent(t *testing.T) {
 		require.Contains(d, d.Said("queue purge payments --deleted --yes"+support), "sqs:setqueueattributes")
 		require.Contains(d, d.Said("msg replay audit --yes"), "ChasquiKeepDeleted is not set")
 		require.Contains(d, d.Run("msg replay payments --dry-run"+support), "found 70 messages")
-		require.Contains(d, d.Run("msg replay payments --dry-run --until 30m"+support), "found 20 messages")
+		require.Contains(d, d.Run("msg replay payments --dry-run --until 2m"+support), "found 20 messages")
 		require.Contains(d, d.Run("msg replay payments --dry-run --grep currency=CHF"+support), "found 35 messages")
 		require.Contains(d, d.Run("msg replay payments --dry-run --by bill"+support), "no deleted message")
 
-		const replay = "msg replay payments --since 30m --by billing"
+		const replay = "msg replay payments --since 2m --by billing"
 		require.Contains(d, d.Rejects(cli.ExitMisused, replay+support), "would replay 40 messages; add --yes")
 		require.Empty(d, messagesOf(d, "msg peek payments"))
 		began := time.Now()
@@ -228,10 +229,10 @@ func TestKeptMessagesSurviveARestoreUntilTheyAreErased(t *testing.T) {
 		d.Write("words", "correct horse")
 		d.AloneWithBackups("data", "")
 		d.Run("keyring set-passphrase data/keyring --passphrase words")
-		d.Run("queue create q -a ChasquiKeepDeleted=1h")
+		d.Run("queue create q -a ChasquiKeepDeleted=6m")
 		d.Run("msg send q old-secret")
 		consumeAll(d, "q")
-		time.Sleep(40 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		d.Run("msg send q " + orders(0, 50))
 		deleted := consumeAll(d, "q")
 		d.Run("msg send q waiting")
@@ -243,7 +244,7 @@ func TestKeptMessagesSurviveARestoreUntilTheyAreErased(t *testing.T) {
 		d.Run("restore saved --take-over --early --passphrase words")
 		require.Equal(d, []string{"waiting"}, bodiesOf(messagesOf(d, "msg peek q -n 100")))
 		require.Len(d, messagesOf(d, "msg peek q --deleted -n 100"), 51)
-		time.Sleep(20 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		kept := messagesOf(d, "msg peek q --deleted -n 100")
 		require.ElementsMatch(d, bodiesOf(deleted), bodiesOf(kept), "the time counts from the delete")
 
@@ -281,14 +282,13 @@ func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 		limitDisk(d, "data", diskBytes)
 		d.AloneWithBackups("data", "")
 		d.Run("queue create q -a ChasquiKeepDeleted=3d")
+		noise := make([]byte, base32.StdEncoding.DecodedLen(bodyBytes))
 		for round := range rounds {
 			var lines strings.Builder
 			for range perRound {
-				fmt.Fprint(&lines, "round-", round, "-")
-				for begin := lines.Len(); lines.Len() < begin+bodyBytes; {
-					lines.WriteString(rand.Text())
-				}
-				lines.WriteString("\n")
+				_, err := rand.Read(noise)
+				require.NoError(d, err)
+				fmt.Fprint(&lines, "round-", round, "-", base32.StdEncoding.EncodeToString(noise), "\n")
 			}
 			d.Write("lines", lines.String())
 			d.Run("msg send q --lines < lines")

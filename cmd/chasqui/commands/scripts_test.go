@@ -29,34 +29,43 @@ var update = flag.Bool("update", false, "rewrite testdata/*.txt")
 // so. Words after "<<" are the lines of its standard input. Ids, handles, times and addresses, which differ from run to
 // run, are written as words in capitals.
 func TestConsole(t *testing.T) {
-	if !scriptBesideOthers(t, "testdata/console.txt") {
-		return
-	}
-	dev := drill.DevOf(t, "--slots=1", "--cooldown=0s")
-	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	defer system.Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	t.Setenv("CHASQUI_DATA", dev.Data)
-	playScript(t, "testdata/console.txt", drill.NewMask(dev.Listen, dev.Data))
+	withScripts(t, func(d scriptedDrill) {
+		d.Setenv("CHASQUI_DATA", drill.DevData)
+		d.play("console.txt")
+	})
 }
 
-// scriptBesideOthers is drill.BesideOthers for a test that plays a script. It opens the script in this process too, so
-// that the go command does not use a cached result after the script has changed.
-func scriptBesideOthers(t *testing.T, file string) bool {
-	t.Helper()
-	_, err := os.ReadFile(file)
+// scriptedDrill is a drill with a running "chasqui dev" and a copy of the directory testdata.
+type scriptedDrill struct {
+	*drill.Drill
+	source string // the original of the copy
+}
+
+func withScripts(t *testing.T, steps func(scriptedDrill)) {
+	source, err := filepath.Abs("testdata")
 	require.NoError(t, err)
-	return *update || drill.BesideOthers(t)
+	drill.Run(t, "", func(d *drill.Drill) {
+		require.NoError(d, os.CopyFS("testdata", os.DirFS(source)))
+		// Drills begin in 2000, which is before the dates that the scripts and the mask assume.
+		time.Sleep(time.Until(time.Date(2027, time.January, 15, 12, 0, 0, 0, time.UTC)))
+		d.StartDev("--cooldown 0s")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		steps(scriptedDrill{d, source})
+	})
 }
 
 // latestConsumers has those of the last minute, whom a frontend reports now and then.
 var latestConsumers = regexp.MustCompile(`"summary": "[^"]*",\s*"consumers": \[[^\]]*\]`)
 
-// playScript carries out the commands in a file, and compares what they print.
-func playScript(t *testing.T, file string, mask *drill.Mask) {
-	t.Helper()
+// play carries out the commands of a script in testdata, and compares what they print.
+func (d scriptedDrill) play(script string) {
+	d.Helper()
+	file := filepath.Join(d.source, script)
 	want, err := os.ReadFile(file)
-	require.NoError(t, err)
+	require.NoError(d, err)
+	data := filepath.Join(d.Folder, drill.DevData)
+	mask := drill.NewMask(drill.Address, data)
+	mask.Fixed = strings.NewReplacer(drill.Address, "ADDRESS", data, "FOLDER", d.Folder+"/", "")
 	var got strings.Builder
 	for line := range strings.Lines(strings.ReplaceAll(string(want), "\n\n    ", "\n    ")) { // output has empty lines too
 		if strings.HasPrefix(line, "    ") {
@@ -64,82 +73,82 @@ func playScript(t *testing.T, file string, mask *drill.Mask) {
 		}
 		got.WriteString(line)
 		if command, ok := strings.CutPrefix(strings.TrimSpace(line), "$ chasqui "); ok {
-			printed := latestConsumers.ReplaceAllString(mask.Text(drill.RunCommand(t, mask.Words(command))), "CONSUMERS")
+			printed := latestConsumers.ReplaceAllString(mask.Text(d.Transcript(mask.Words(command))), "CONSUMERS")
 			for output := range strings.Lines(printed) {
 				got.WriteString(strings.TrimRight("    "+output, " \n") + "\n")
 			}
 		}
 	}
 	if *update {
-		require.NoError(t, os.WriteFile(file, []byte(got.String()), 0o644))
+		require.NoError(d, os.WriteFile(file, []byte(got.String()), 0o644))
 		return
 	}
-	require.Equal(t, string(want), got.String())
+	require.Equal(d, string(want), got.String())
 }
 
 // TestARestoredQueueAfterARestart: what can be restored is on disk, on either side. And the switches of frontends
 // arrive.
 func TestARestoredQueueAfterARestart(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1", "--no-delete-queue", "--create-queues")
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	t.Setenv("CHASQUI_DATA", dev.Data)
-	first := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	require.Contains(t, drill.RunCommand(t, "msg send http://"+dev.Listen+"/000000000000/made a b"), "MESSAGE ID",
-		"the send creates")
-	require.Contains(t, drill.RunCommand(t, "queue delete made"), "DeleteQueue is disabled on this server")
-	require.Contains(t, drill.RunCommand(t, "queue delete made --admin"), "it can be restored until")
-	require.NotContains(t, drill.RunCommand(t, "queue ls"), "made")
-	require.Contains(t, drill.RunCommand(t, "msg send http://"+dev.Listen+"/000000000000/made c"), "QueueDeletedRecently",
-		"a late send does not make it again")
-	first.Stop()
+	drill.Run(t, "", func(d *drill.Drill) {
+		const flags = "--no-delete-queue --create-queues"
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		d.Setenv("CHASQUI_DATA", drill.DevData)
+		first := d.StartDev(flags)
+		require.Contains(d, d.Transcript("msg send "+drill.Endpoint+"/000000000000/made a b"), "MESSAGE ID",
+			"the send creates")
+		require.Contains(d, d.Transcript("queue delete made"), "DeleteQueue is disabled on this server")
+		require.Contains(d, d.Transcript("queue delete made --admin"), "it can be restored until")
+		require.NotContains(d, d.Transcript("queue ls"), "made")
+		require.Contains(d, d.Transcript("msg send "+drill.Endpoint+"/000000000000/made c"), "QueueDeletedRecently",
+			"a late send does not make it again")
+		first.Stop()
 
-	second := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	require.Contains(t, drill.RunCommand(t, "queue ls --deleted"), "made")
-	require.Equal(t, "restored made, id 1\n", drill.RunCommand(t, "queue restore made"))
-	require.Regexp(t, `(?s)  a\n.*  b\n$`, drill.RunCommand(t, "msg receive made -n 10"))
-	second.Stop()
+		second := d.StartDev(flags)
+		require.Contains(d, d.Transcript("queue ls --deleted"), "made")
+		require.Equal(d, "restored made, id 1\n", d.Transcript("queue restore made"))
+		require.Regexp(d, `(?s)  a\n.*  b\n$`, d.Transcript("msg receive made -n 10"))
+		second.Stop()
+	})
 }
 
 // TestDevAnswersAsItIsTold: queue URLs, ARNs and cool-downs follow the flags.
 func TestDevAnswersAsItIsTold(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1", "--account=111122223333", "--region=eu-west-1", "--cooldown=0s",
-		"--public-url=https://sqs.example.org")
-	system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-	defer system.Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-	for range 2 {
-		require.Equal(t, "https://sqs.example.org/111122223333/q\n", drill.RunCommand(t, "queue create q"))
-		require.Contains(t, drill.RunCommand(t, "queue show q"), "arn:aws:sqs:eu-west-1:111122223333:q\n")
-		require.Equal(t, "deleted q\n", drill.RunCommand(t, "queue delete q"))
-	}
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.StartDev("--account 111122223333 --region eu-west-1 --cooldown 0s --public-url https://sqs.example.org")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		for range 2 {
+			require.Equal(d, "https://sqs.example.org/111122223333/q\n", d.Transcript("queue create q"))
+			require.Contains(d, d.Transcript("queue show q"), "arn:aws:sqs:eu-west-1:111122223333:q\n")
+			require.Equal(d, "deleted q\n", d.Transcript("queue delete q"))
+		}
+	})
 }
 
 // A developer puts back a copy of the folder of which one part is older than the other. dev says so, and goes on with
 // it if told.
 func TestDevGoesOnWithAnOldCopy(t *testing.T) {
-	dev := drill.DevOf(t, "--slots=1")
-	folder, old := filepath.Join(dev.Data, "backend-1"), t.TempDir()
-	use := func(queue string) {
-		t.Helper()
-		system := drill.StartSystem(t, dev.Listen, dev.RunUntil)
-		defer system.Stop()
-		t.Setenv("CHASQUI_ENDPOINT", "http://"+dev.Listen)
-		require.Contains(t, drill.RunCommand(t, "queue create "+queue), queue)
-		require.Contains(t, drill.RunCommand(t, "msg send "+queue+" hello"), "MESSAGE ID")
-	}
-	use("a")
-	require.NoError(t, os.CopyFS(old, os.DirFS(folder)))
-	use("b")
-	use("c") // at its start the catalog notes how far the journal has come
-	require.NoError(t, os.RemoveAll(folder))
-	require.NoError(t, os.CopyFS(folder, os.DirFS(old)))
+	drill.Run(t, "", func(d *drill.Drill) {
+		folder, old := filepath.Join(drill.DevData, "backend-1"), d.TempDir()
+		use := func(queue, flags string) {
+			d.Helper()
+			defer d.StartDev(flags).Stop()
+			d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+			require.Contains(d, d.Transcript("queue create "+queue), queue)
+			require.Contains(d, d.Transcript("msg send "+queue+" hello"), "MESSAGE ID")
+		}
+		use("a", "")
+		require.NoError(d, os.CopyFS(old, os.DirFS(folder)))
+		use("b", "")
+		use("c", "") // at its start the catalog notes how far the journal has come
+		require.NoError(d, os.RemoveAll(folder))
+		require.NoError(d, os.CopyFS(folder, os.DirFS(old)))
 
-	err := dev.RunUntil(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: io.Discard})
-	require.ErrorIs(t, err, node.ErrDamaged)
-	accept := regexp.MustCompile(`--accept-loss ([0-9a-f]{16})`).FindStringSubmatch(err.Error())
-	require.NotNil(t, accept, err)
-	dev.AcceptLoss = accept[1]
-	use("d")
+		_, err := d.Fails("dev --slots 1 --data " + drill.DevData)
+		require.ErrorIs(d, err, node.ErrDamaged)
+		accept := regexp.MustCompile(`--accept-loss [0-9a-f]{16}`).FindString(err.Error())
+		require.NotEmpty(d, accept, err)
+		use("d", accept)
+	})
 }
 
 func TestADelayThatTheQueueDoesNotPermitIsMisuse(t *testing.T) {

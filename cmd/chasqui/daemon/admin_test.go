@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,7 +22,7 @@ func TestDevIsReadyWhenItsKeyIsThere(t *testing.T) {
 	command, found := drill.DevOf(t, "--auth=on", "--admin="+drill.FreeAddress(t)), make(chan error, 1)
 	defer drill.StartSystem(t, command.Listen, func(ctx context.Context, g *cli.Global) error {
 		go func() {
-			for ctx.Err() == nil {
+			for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 				answer, err := http.Get("http://" + command.Admin + "/readyz")
 				if err != nil {
 					continue

@@ -14,26 +14,24 @@ import (
 )
 
 func TestDevGetsMoreSlots(t *testing.T) {
-	if !drill.BesideOthers(t) {
-		return
-	}
-	command := drill.DevOf(t)
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
-	t.Setenv("CHASQUI_DATA", command.Data)
-	s := drill.StartSystem(t, command.Listen, command.RunUntil)
-	s.Create()
-	s.Send("before")
-	require.Contains(t, drill.RunCommand(t, "cell grow cell-1 --slots 5"), "cell-1 has 5 slots")
-	require.Contains(t, drill.RunCommand(t, "queue create wide -a ChasquiPartitions=20"), "/wide")
-	require.Contains(t, drill.RunCommand(t, "msg send wide --lines << a b c d e f g h i j k l"), "sent 12 to wide")
-	require.Contains(t, drill.RunCommand(t, "cell ls"), "0 to 4")
-	s.Stop()
+	drill.Run(t, "", func(d *drill.Drill) {
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		d.Setenv("CHASQUI_DATA", drill.DevData)
+		s := d.StartDev("--slots 2")
+		s.Create()
+		s.Send("before")
+		require.Contains(d, d.Transcript("cell grow cell-1 --slots 5"), "cell-1 has 5 slots")
+		require.Contains(d, d.Transcript("queue create wide -a ChasquiPartitions=20"), "/wide")
+		require.Contains(d, d.Transcript("msg send wide --lines << a b c d e f g h i j k l"), "sent 12 to wide")
+		require.Contains(d, d.Transcript("cell ls"), "0 to 4")
+		s.Stop()
 
-	s = drill.StartSystem(t, command.Listen, command.RunUntil)
-	require.Equal(t, []string{"before"}, s.Receive(1))
-	require.Equal(t, 12+1, strings.Count(drill.RunCommand(t, "msg receive wide -n 20 --wait 1s"), "\n"), "and a header")
-	require.Contains(t, drill.RunCommand(t, "cell grow cell-1 --slots 4"), "never gets fewer")
-	s.Stop()
+		s = d.StartDev("--slots 2")
+		require.Equal(d, []string{"before"}, s.Receive(1))
+		require.Equal(d, 12+1, strings.Count(d.Transcript("msg receive wide -n 20 --wait 1s"), "\n"), "and a header")
+		require.Contains(d, d.Transcript("cell grow cell-1 --slots 4"), "never gets fewer")
+		s.Stop()
+	})
 }
 
 // The numbers behind those of the first cell belong to the second one.

@@ -25,11 +25,9 @@ import (
 // RunCommand carries out a command line and returns everything it printed.
 func RunCommand(t *testing.T, command string) string {
 	t.Helper()
-	command, stdin, _ := strings.Cut(command, " <<")
-	var out, errors bytes.Buffer
-	line := app.CommandLine{Global: cli.Global{
-		Stdin: strings.NewReader(strings.Join(strings.Fields(stdin), "\n")), Stdout: &out, Stderr: &errors,
-	}}
+	command, stdin := cutInput(command)
+	var out, errors nodetest.Output
+	line := app.CommandLine{Global: cli.Global{Stdin: bytes.NewReader(stdin), Stdout: &out, Stderr: &errors}}
 	args := Words(command)
 	parser, err := app.NewParser(&line, func(int) {}, OnlyCommandOf(args))
 	require.NoError(t, err)
@@ -37,9 +35,27 @@ func RunCommand(t *testing.T, command string) string {
 	if err == nil {
 		err = ctx.Run(&line.Global)
 	}
-	text := out.String()
-	if errors.Len() > 0 {
-		text += "stderr: " + errors.String()
+	return transcript(out.String(), errors.String(), err)
+}
+
+// Transcript is RunCommand in a drill.
+func (d *Drill) Transcript(command string) string {
+	var out, errors nodetest.Output
+	err := d.Execute(d.Context(), command, &out, &errors)
+	return transcript(out.String(), errors.String(), err)
+}
+
+// cutInput separates a command from the words after "<<", which become the lines of its standard input.
+func cutInput(line string) (command string, stdin []byte) {
+	command, words, _ := strings.Cut(line, " <<")
+	return command, []byte(strings.Join(strings.Fields(words), "\n"))
+}
+
+// transcript returns the output of a command, then "stderr: " with what went there, then "error: " with its error.
+func transcript(stdout, stderr string, err error) string {
+	text := stdout
+	if stderr != "" {
+		text += "stderr: " + stderr
 	}
 	if err != nil {
 		text += "error: " + err.Error() + "\n"
@@ -98,6 +114,16 @@ func MustRun(t *testing.T, commands ...string) (printed string) {
 	for _, command := range commands {
 		printed = RunCommand(t, command)
 		require.NotContains(t, printed, "error: ", command)
+	}
+	return printed
+}
+
+// MustRun is the function MustRun in a drill.
+func (d *Drill) MustRun(commands ...string) (printed string) {
+	d.Helper()
+	for _, command := range commands {
+		printed = d.Transcript(command)
+		require.NotContains(d, printed, "error: ", command)
 	}
 	return printed
 }

@@ -64,7 +64,9 @@ type Drill struct {
 }
 
 const (
-	Endpoint       = "http://127.0.0.1:9324"
+	Address        = "127.0.0.1:9324"
+	Endpoint       = "http://" + Address
+	DevData        = "dev" // the data directory of Dev and StartDev
 	Step, AwaitMax = 5 * time.Second, 5 * time.Minute
 	SmallJournal   = " --segment-bytes 4194304"
 )
@@ -130,7 +132,8 @@ func (d *Drill) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	return d.Network.Dial(ctx, strings.Replace(address, "localhost", "127.0.0.1", 1))
 }
 
-// Execute runs a command line until it ends, or a server until ctx ends. The line may end with "< FILE".
+// Execute runs a command line until it ends, or a server until ctx ends. The line may end with "< FILE", or with "<<"
+// and words, which are the lines of its standard input.
 func (d *Drill) Execute(ctx context.Context, command string, stdout, stderr io.Writer) error {
 	run, err := d.prepare(ctx, command, stdout, stderr)
 	if err != nil {
@@ -166,7 +169,7 @@ func (d *Drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 			}
 		}
 	}
-	var stdin []byte
+	command, stdin := cutInput(command)
 	command, inputFile, hasInput := strings.Cut(command, " < ")
 	if hasInput {
 		stdin, err = os.ReadFile(inputFile)
@@ -261,7 +264,7 @@ func (d *Drill) AwaitCommand(command string) {
 	d.Await(func() error { return d.Execute(d.Context(), command, io.Discard, io.Discard) })
 }
 
-// Dev starts a system with one host of each role.
+// Dev starts a system with one host of each role, and the steady client.
 func (d *Drill) Dev(flags string) {
 	d.Start("dev", "dev --data dev --slots 1 --push-allow 127.0.0.9/32 "+flags)
 	d.StartClient()

@@ -51,6 +51,25 @@ type System struct {
 // StartSystem runs a system in this process until the test ends, and waits until it is ready.
 func StartSystem(t *testing.T, address string, run func(ctx context.Context, g *cli.Global) error) *System {
 	t.Helper()
+	s := startAndAwait(t, address, run)
+	key := KeyIn(RunCommand(t, "context env"))
+	s.SQS = ClientOf(address, key[0], key[1])
+	return s
+}
+
+// StartDev is StartSystem in a drill. It runs "chasqui dev" with one slot, unless the flags say otherwise.
+func (d *Drill) StartDev(flags string) *System {
+	d.Helper()
+	s := startAndAwait(d.T, Address, func(ctx context.Context, g *cli.Global) error {
+		return d.Execute(ctx, "dev --data "+DevData+" --slots 1 "+flags, g.Stdout, g.Stderr)
+	})
+	s.SQS = d.Client(KeyIn(d.Run("context env")))
+	return s
+}
+
+// startAndAwait returns a system that is ready, and has no client yet.
+func startAndAwait(t *testing.T, address string, run func(ctx context.Context, g *cli.Global) error) *System {
+	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &System{T: t, Address: address, Stdout: new(nodetest.Output), Stderr: new(nodetest.Output), Cancel: cancel,
 		ended: make(chan error, 1), Taken: map[string]string{}}
@@ -76,8 +95,6 @@ func StartSystem(t *testing.T, address string, run func(ctx context.Context, g *
 		}
 		return bytes.Contains([]byte(s.Stdout.String()), []byte("chasqui is ready at http"))
 	}, Patience, 10*time.Millisecond, "ready\n%s", s.Stderr)
-	key := KeyIn(RunCommand(t, "context env"))
-	s.SQS = ClientOf(address, key[0], key[1])
 	return s
 }
 

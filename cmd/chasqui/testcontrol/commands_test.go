@@ -53,14 +53,14 @@ func TestRelativeTimesCountBackFromTheAdvancedTime(t *testing.T) {
 
 func TestAnAccessKeyIsDeletedOnlyAfterItsRealExpiry(t *testing.T) {
 	run(t, "--test-control --auth on", func(s server) {
-		s.Run("key create --root --ttl 10m --file temporary")
+		s.Run("key create --root --ttl 1m --file temporary")
 		key := drill.KeyIn(s.Read("temporary"))
 		s.Run("test advance 90d")
 		s.Run("key create --root --ttl 1h --file second")
 		s.Run("queue ls --access-key " + key[0] + " --secret-key " + key[1])
 		require.Contains(s, s.Run("key ls"), key[0])
 
-		time.Sleep(10 * time.Minute)
+		time.Sleep(time.Minute)
 		s.Run("key create --root --ttl 1h --file third")
 		require.NotContains(s, s.Run("key ls"), key[0])
 	})
