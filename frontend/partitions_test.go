@@ -164,7 +164,7 @@ func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
 	record, ok := w.Catalog.Queue(testAccount, "q")
 	require.True(t, ok)
-	id, machine := queue.PartitionID{Queue: record.ID}, frontendtest.State(w.World, record.Slots[0])
+	id, machine := queue.PartitionID{Queue: record.ID}, w.Slots[record.Slots[0]]
 	migrate := func(step queue.MigrationStep) {
 		w.Mu.Lock()
 		defer w.Mu.Unlock()
@@ -173,7 +173,7 @@ func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 		require.Equal(t, queue.OK, machine.Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*queue.Result).Code)
 	}
 	migrate(queue.Freeze)
-	page, err := machine.Scanner(id, w.NowMs()).Page(&queue.ScanQuery{Limit: 10}, nil)
+	page, err := w.Scan(t.Context(), record.Slots[0], id, &queue.ScanQuery{Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, page.Messages, 1, "its messages can still be read")
 	told := 0

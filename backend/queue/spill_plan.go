@@ -127,7 +127,7 @@ func (p *partition) logBytes() int64 {
 		return 0
 	}
 	var t Totals
-	t.addLog(p.log)
+	p.log.addTo(&t)
 	return t.Memory + int64(p.log.segments.active.size)
 }
 

@@ -64,16 +64,16 @@ func (p *partition) addTo(t *Totals) {
 	t.add(len(p.tenants), tenantCost, 0)
 }
 
-// addLog adds the recent segments of a message log, which stay in memory even when they are on disk too.
-func (t *Totals) addLog(l *messageLog) {
+// addTo adds the log's recent segments to t. They stay in memory even when they are on disk too.
+func (l *messageLog) addTo(t *Totals) {
 	for i := range l.recent {
 		t.Memory += int64(l.recent[i].size)
 		t.Encoded += int64(l.recent[i].size)
 	}
 }
 
-// addSegmentList adds the messages in a list of segments, and the segments' data that is still in memory.
-func (t *Totals) addSegmentList(l *segmentList) {
+// addTo adds the messages in the segments to t, and the segments' data that is still in memory.
+func (l *segmentList) addTo(t *Totals) {
 	// A list of body segments (spill_evict.go) has only the bodies of messages that are counted elsewhere. Kept
 	// messages have been deleted.
 	if l.first().details != bodySegmentDetails && !l.isKept {
@@ -94,11 +94,11 @@ func (p *partition) totals() (totals Totals, lists SegmentLists) {
 	p.addTo(&totals)
 	lists = p.segmentLists()
 	if p.ownsLog() {
-		totals.addLog(p.log)
+		p.log.addTo(&totals)
 		lists = append(lists, p.log.namedSegments())
 	}
 	for _, l := range lists {
-		totals.addSegmentList(l.segmentList)
+		l.addTo(&totals)
 	}
 	return totals, lists
 }
@@ -123,14 +123,14 @@ func (s *State) Totals() Totals {
 			p.addTo(&totals)
 		}
 		if migrating.log != nil {
-			totals.addLog(migrating.log)
+			migrating.log.addTo(&totals)
 		}
 		for _, part := range migrating.parts { // the parts of an arriving partition's snapshot that are here so far
 			totals.Memory += int64(len(part))
 			totals.Encoded += int64(len(part))
 		}
 		for _, l := range migrating.ownSegmentLists() {
-			totals.addSegmentList(l.segmentList)
+			l.addTo(&totals)
 		}
 	}
 

@@ -61,7 +61,7 @@ func (w *World) Move() error {
 	mover := partitions.NewClient(w.Host, w.NewRecords(), w)
 	for slot := uint16(0); int(slot) < len(w.Slots); {
 		w.Mu.Lock()
-		tasks, outgoing := State(w, slot).Tasks(), State(w, slot).PendingMoves()
+		tasks, outgoing := stateOf(w, slot).Tasks(), stateOf(w, slot).PendingMoves()
 		w.Mu.Unlock()
 		for _, id := range tasks {
 			if _, err := w.Execute(slot, &queue.Command{Kind: queue.KindMoveTask, Partition: id,
@@ -121,7 +121,7 @@ func (w *World) Wait(ctx context.Context, slot uint16, id queue.PartitionID, ver
 	for {
 		w.Mu.Lock()
 		w.reload(slot, id)
-		machine, now := State(w, slot), w.NowMs()
+		machine, now := stateOf(w, slot), w.NowMs()
 		settings, _ := machine.Settings(id)
 		found := machine.Receivable(id, now) || settings.Version != version
 		next, timed := machine.NextEvent(id, now)
@@ -149,16 +149,16 @@ func (w *World) Wait(ctx context.Context, slot uint16, id queue.PartitionID, ver
 func (w *World) Stats(_ context.Context, slot uint16, id queue.PartitionID) (queue.Stats, error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	stats, _ := State(w, slot).Stats(id, w.NowMs())
+	stats, _ := stateOf(w, slot).Stats(id, w.NowMs())
 	return stats, nil
 }
 
 func (w *World) List(_ context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	list := State(w, slot).List(query)
+	list := stateOf(w, slot).List(query)
 	list.Sort()
-	for list.Step(State(w, slot), w.NowMs()) {
+	for list.Step(stateOf(w, slot), w.NowMs()) {
 		continue
 	}
 	found, more, sum := list.Found()
@@ -209,7 +209,7 @@ func (w *World) Groups(_ context.Context, slot uint16, id queue.PartitionID,
 	most int) (found []queue.GroupStats, spentMs int64, err error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	found, spentMs = State(w, slot).Groups(id, most, w.NowMs())
+	found, spentMs = stateOf(w, slot).Groups(id, most, w.NowMs())
 	return found, spentMs, nil
 }
 

@@ -17,14 +17,14 @@ const segmentMessages = 3
 
 // maintain applies a command that the leader of a slot would propose. The caller holds Mu.
 func (w *World) maintain(slot uint16, command queue.Command) *queue.Result {
-	return State(w, slot).ApplyCommand(w.NowMs(), &command)
+	return stateOf(w, slot).ApplyCommand(w.NowMs(), &command)
 }
 
 // spill moves the waiting messages of a partition into segments. The caller holds Mu.
 func (w *World) spill(slot uint16, id queue.PartitionID) {
 	// A FIFO queue counts its delayed messages as visible while they are in segments.
-	settings, _ := State(w, slot).Settings(id)
-	if w.KeepsInMemory || settings.DelayMs > 0 || State(w, slot).HasMessagesToReload(id) {
+	settings, _ := stateOf(w, slot).Settings(id)
+	if w.KeepsInMemory || settings.DelayMs > 0 || stateOf(w, slot).HasMessagesToReload(id) {
 		return
 	}
 	spill := queue.Command{Partition: id, Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: segmentMessages}}
@@ -35,7 +35,7 @@ func (w *World) spill(slot uint16, id queue.PartitionID) {
 // reload brings the spilled messages of a partition back into memory. The caller holds Mu.
 func (w *World) reload(slot uint16, id queue.PartitionID) {
 	for {
-		first, ok := State(w, slot).FirstSegment(id)
+		first, ok := stateOf(w, slot).FirstSegment(id)
 		if !ok {
 			return
 		}
@@ -49,11 +49,11 @@ func (w *World) reload(slot uint16, id queue.PartitionID) {
 func (w *World) prepare(slot uint16, command *queue.Command) error {
 	switch command.Kind {
 	case queue.KindTake:
-		return State(w, slot).Scanner(command.Partition, w.NowMs()).Locate(command.Take, nil)
+		return stateOf(w, slot).Scanner(command.Partition, w.NowMs()).Locate(command.Take, nil)
 	case queue.KindReceive, queue.KindMoveTask:
 		w.reload(slot, command.Partition)
 	case queue.KindConfigure: // a split
-		w.reload(slot, State(w, slot).SplitParent(command))
+		w.reload(slot, stateOf(w, slot).SplitParent(command))
 	case queue.KindDelete:
 		if slices.ContainsFunc(command.Deletes, queue.Handle.FromPeek) {
 			w.reload(slot, command.Partition)
@@ -72,7 +72,7 @@ func (w *World) Scan(_ context.Context, slot uint16, id queue.PartitionID,
 	}
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
-	page, err := State(w, slot).Scanner(id, w.NowMs()).Page(query, nil)
+	page, err := stateOf(w, slot).Scanner(id, w.NowMs()).Page(query, nil)
 	if err != nil {
 		return nil, err
 	}

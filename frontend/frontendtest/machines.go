@@ -8,10 +8,11 @@ import (
 // A World has its state machines behind interfaces, and none of its methods names their types. Otherwise each package
 // that uses a World would compile their generic sets again, which takes seconds: see backend/queue/doc.go.
 
-// Slot is what most tests need of a *queue.State.
+// Slot is what tests need of a *queue.State.
 type Slot interface {
 	Apply(nowMs int64, operations [][]byte) []any
 	SetLevel(level int)
+	Settings(id queue.PartitionID) (queue.Settings, bool)
 	Totals() queue.Totals
 	UsageNow() (records []byte, hour int64)
 }
@@ -25,7 +26,6 @@ type Catalog interface {
 	AllDataKeys(account, kms string, limit int) (keys []*catalog.DataKey, more bool)
 }
 
-// State returns the state machine of a slot, with all its methods.
-func State(w *World, slot uint16) *queue.State { return w.Slots[slot].(*queue.State) }
+func stateOf(w *World, slot uint16) *queue.State { return w.Slots[slot].(*queue.State) }
 
 func catalogOf(w *World) *catalog.Catalog { return w.Catalog.(*catalog.Catalog) }

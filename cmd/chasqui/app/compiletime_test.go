@@ -32,10 +32,14 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 	}
 	ownersOfQueues := []string{
 		"backend/queue", "backend/leaderless", "backend/slot", "backend/server", "cmd/chasqui/export", "cmd/chasqui/daemon",
+		"frontend/frontendtest",
 	}
 	assert.ElementsMatch(t, ownersOfQueues,
 		with("/sorted.(*Set[go.shape."), "only the owners of a queue.State may compile its sets: see backend/queue/doc.go")
-	assert.ElementsMatch(t, []string{"metadata/catalog", "metadata/server", "cmd/chasqui/export", "cmd/chasqui/daemon"},
+	ownersOfCatalogs := []string{
+		"metadata/catalog", "metadata/server", "cmd/chasqui/export", "cmd/chasqui/daemon", "frontend/frontendtest",
+	}
+	assert.ElementsMatch(t, ownersOfCatalogs,
 		with("btree.(*BTreeG[*"+modulePrefix(t)+"metadata/catalog."), "only the owners of a Catalog may compile its trees")
 
 	sorting := with("slices.pdqsort")
@@ -48,14 +52,15 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 	}
 }
 
-// compiledPackage is one of the project's packages in the binary.
+// compiledPackage is one of the project's packages in the binary, or in the fixtures of the frontend's tests.
 type compiledPackage struct {
 	name         string // without the name of the module
 	source, code []byte
 }
 
 func compiledPackages(t *testing.T) (packages []compiledPackage) {
-	listed := goList(t, "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export", "..")
+	listed := goList(t, "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export",
+		"..", "../../../frontend/services/servicetest")
 	prefix := modulePrefix(t)
 	for decoder := json.NewDecoder(strings.NewReader(listed)); decoder.More(); {
 		var entry struct {
