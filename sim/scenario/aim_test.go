@@ -11,9 +11,9 @@ import (
 
 func TestSmallSeedsAimAtEachOperationAndRepeatFaults(t *testing.T) {
 	const seeds = 200
-	aimed, repeated := map[Operation]int{}, 0
+	aimed, repeated, drawn := map[Operation]int{}, 0, 0
 	for seed := SmallSeeds; seed < SmallSeeds+seeds; seed++ {
-		s, again := Draw(seed), false
+		s, again := drawOnce(seed), false
 		for i, f := range s.Faults {
 			if f.Aim != nil {
 				aimed[f.Aim.During]++
@@ -26,6 +26,7 @@ func TestSmallSeedsAimAtEachOperationAndRepeatFaults(t *testing.T) {
 				return earlier.String() == f.String() && earlier.For == f.For && earlier.At+f.For < f.At
 			})
 		}
+		drawn++
 		if again {
 			repeated++
 		}
@@ -34,12 +35,12 @@ func TestSmallSeedsAimAtEachOperationAndRepeatFaults(t *testing.T) {
 		read, err := Read(&file)
 		require.NoError(t, err, "seed %d", seed)
 		require.Equal(t, s.Faults, read.Faults)
-		if testing.Short() && len(aimed) == len(Operations()) && repeated > seeds/5 {
+		if testing.Short() && len(aimed) == len(Operations()) && repeated > drawn/5 {
 			break
 		}
 	}
 	require.Len(t, aimed, len(Operations()))
-	require.Greater(t, repeated, seeds/5)
+	require.Greater(t, repeated, drawn/5)
 }
 
 func TestTurnsAndOperationsNameFeaturesThatExist(t *testing.T) {
@@ -61,7 +62,7 @@ func TestEachBatchOfHalfAnHourHasAllTurns(t *testing.T) {
 		met := map[*turn]bool{}
 		for place := range uint64(160) {
 			if seed := DefaultMix().Seed(first, place); IsSmall(seed) && turnOf(seed) != nil && !isPairSeed(seed) {
-				row, s := turnOf(seed), Draw(seed)
+				row, s := turnOf(seed), drawOnce(seed)
 				met[row] = true
 				require.Subset(t, s.Features(), row.features, "seed %d", seed)
 				require.True(t, row.fits == nil || row.fits(s), "seed %d", seed)

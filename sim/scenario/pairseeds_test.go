@@ -9,6 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// drawnSeeds has the results of drawOnce. No test of this package is parallel.
+var drawnSeeds = map[uint64]*Scenario{}
+
+// drawOnce is Draw for tests that do not change the scenario. They share it, because a pair seed of another round than
+// the last one takes as long as hundreds of draws.
+func drawOnce(seed uint64) *Scenario {
+	if drawnSeeds[seed] == nil {
+		drawnSeeds[seed] = Draw(seed)
+	}
+	return drawnSeeds[seed]
+}
+
 // arranges reports whether a scenario has what leads to a state.
 func arranges(s *Scenario, state State) bool {
 	t, kinds := &s.Topology, s.Kinds()
@@ -35,11 +47,12 @@ func TestAny360SmallSeedsDrawEachPossiblePair(t *testing.T) {
 	}
 	for _, first := range firsts {
 		drawn := map[StatePair]bool{}
+		isMissing := func(pair StatePair) bool { return !drawn[pair] && pair.Impossible() == "" }
 		for seed := SmallSeeds + first; seed < SmallSeeds+first+seeds; seed++ {
 			if !isPairSeed(seed) {
 				continue
 			}
-			s := Draw(seed)
+			s := drawOnce(seed)
 			require.NoError(t, s.Validate(), "seed %d", seed)
 			require.NoError(t, s.Workload.Validate(), "seed %d", seed)
 			for _, work := range s.Works() {
@@ -47,6 +60,9 @@ func TestAny360SmallSeedsDrawEachPossiblePair(t *testing.T) {
 					pair := StatePair{work.Feature, state}
 					drawn[pair] = drawn[pair] || arranges(s, state)
 				}
+			}
+			if testing.Short() && !slices.ContainsFunc(StatePairs(), isMissing) {
+				break
 			}
 		}
 		for _, pair := range StatePairs() {
@@ -61,8 +77,10 @@ func TestAny360SmallSeedsDrawEachPossiblePair(t *testing.T) {
 
 func TestAPairSeedDoesNotDependOnEarlierDraws(t *testing.T) {
 	const seed = SmallSeeds + 1
-	first := Draw(seed)
-	Draw(seed + pairEvery*roundSeeds)
+	first := drawOnce(seed)
+	if latestRound.round == 0 { // otherwise another test has drawn a seed of another round since
+		Draw(seed + pairEvery*roundSeeds)
+	}
 	require.Equal(t, first, Draw(seed))
 }
 
@@ -82,7 +100,7 @@ func TestTheTablesOfStatesNameFeaturesThatExist(t *testing.T) {
 func TestSomeSeedsSetHalfOfTheClocksAhead(t *testing.T) {
 	splits := 0
 	for number := range uint64(roundSeeds) {
-		s := Draw(SmallSeeds + 1 + pairEvery*(roundSeeds+number)) // the first round with an even number of voters
+		s := drawOnce(SmallSeeds + 1 + pairEvery*(roundSeeds+number)) // the first round with an even number of voters
 		for _, f := range s.Faults {
 			if f.Kind == WallJump {
 				assert.Len(t, f.On, s.Topology.ReplicaCount()/2, "seed %d", s.Seed)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Release is a released version of the program. Each later version opens what it stored.
@@ -19,7 +20,10 @@ type Release struct {
 var released string
 
 // Releases returns the released versions, the oldest first.
-func Releases() []Release {
+func Releases() []Release { return slices.Clone(parsedReleases()) }
+
+// parsedReleases reads released.txt only once, because each draw of a scenario asks for the releases many times.
+var parsedReleases = sync.OnceValue(func() []Release {
 	var all []Release
 	for line := range strings.Lines(released) {
 		if strings.HasPrefix(line, "#") {
@@ -32,7 +36,7 @@ func Releases() []Release {
 		all = append(all, r)
 	}
 	return all
-}
+})
 
 // lastRelease returns the only released version that works in one cluster with this one.
 func lastRelease() Release {

@@ -36,7 +36,7 @@ func TestDrawnScenariosAreValidAndVaried(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range Draw(SmallSeeds + 1).Kinds() { // only pair seeds take the application down
+	for _, kind := range drawOnce(SmallSeeds + 1).Kinds() { // only pair seeds take the application down
 		kinds[kind]++
 	}
 	require.Greater(t, quiet, 15)

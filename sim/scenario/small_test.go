@@ -66,7 +66,7 @@ func TestSmallSeedsAreSmallAndDrawAllThatLargeSeedsDraw(t *testing.T) {
 
 func TestASmallSeedIsDrawnFromItsNumberAlone(t *testing.T) {
 	for seed := SmallSeeds; seed < SmallSeeds+20; seed++ {
-		require.Equal(t, Draw(seed), Draw(seed))
+		require.Equal(t, drawOnce(seed), Draw(seed))
 	}
 	require.False(t, IsSmall(99991231_00000), "the first seed of a night")
 }

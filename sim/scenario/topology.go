@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -209,17 +210,19 @@ func (t *Topology) groups() []hostGroup {
 
 // Hosts lays the hosts out over the zones, those of each role round robin.
 func (t *Topology) Hosts() []Host {
-	var all []Host
+	// Each draw of a scenario calls this many times. So the slice has space for a usual cluster, and fmt is avoided.
+	all := make([]Host, 0, 16)
 	for kind, group := range t.groups() {
 		for i := range group.count {
-			name := fmt.Sprintf("%s-%d", group.role, group.from+i+1)
+			name := group.role + "-" + strconv.Itoa(group.from+i+1)
 			zone := t.zoneOf(name, i%t.Zones)
 			if t.Alone() { // the newcomers go to other zones than the first machine
 				zone = t.zoneOf(name, (group.from+i)%t.Zones)
 			}
+			ip := "10." + strconv.Itoa(zone+1) + "." + strconv.Itoa(kind+1) + "." + strconv.Itoa(i+1)
 			all = append(all, Host{
 				Role: group.role, Name: name, Zone: zone, Cell: group.cell,
-				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1), Spare: i >= group.count-group.spares, Later: group.later,
+				IP: ip, Spare: i >= group.count-group.spares, Later: group.later,
 				Tiebreaker: t.Tiebreaker && kind == 0 && i == group.count-1,
 			})
 		}
