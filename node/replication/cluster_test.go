@@ -229,9 +229,22 @@ func (c *testCluster) all() []*testHost {
 	return slices.Clone(c.hosts)
 }
 
-func testConfig() Config {
+// defaultTimings is for tests that let much virtual time pass, in which each heartbeat and check costs CPU time.
+func defaultTimings() Config {
 	cfg := DefaultConfig()
 	cfg.GroupID, cfg.Name = 7, "test"
+	cfg.BatchBytesMax = 128 << 10
+	return cfg
+}
+
+// withLargeBatches lets a cluster take operations of 1 MiB. Its journals then have segments of 4 MiB, and not 512 KiB.
+func withLargeBatches(cfg Config) Config {
+	cfg.BatchBytesMax = DefaultConfig().BatchBytesMax
+	return cfg
+}
+
+func testConfig() Config {
+	cfg := defaultTimings()
 	cfg.HeartbeatTimeout = 150 * time.Millisecond
 	cfg.CommitTimeout = 50 * time.Millisecond
 	cfg.CheckInterval = 20 * time.Millisecond
@@ -279,7 +292,8 @@ func (h *testHost) start() {
 	host.Log = slog.New(slog.NewMultiHandler(host.Log.Handler(), slog.NewJSONHandler(&h.lines, nil)))
 	h.tasks = host.Tasks
 	journalConfig := wal.DefaultConfig()
-	journalConfig.SegmentBytes, journalConfig.WriteDeadline = 4<<20, patience
+	// As small as the batches permit, because each start fills or reads whole segments.
+	journalConfig.SegmentBytes, journalConfig.WriteDeadline = 4*int64(h.cluster.cfg.BatchBytesMax), patience
 	var err error
 	h.journal, err = wal.Open(host, "journal", journalConfig)
 	require.NoError(h.t, err)

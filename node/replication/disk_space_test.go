@@ -101,7 +101,7 @@ func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
 // TestHostsStartAndElectWithoutRoom fills all disks to the last byte, and restarts all hosts again and again.
 func TestHostsStartAndElectWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, testConfig())
+		c := newTestCluster(t, 3, withLargeBatches(testConfig()))
 		want := []string{strings.Repeat("x", 1<<20)}
 		propose(t, c.leader(t), want...)
 		c.requireEqualStates(t, want) // so all have noted the level of the group

@@ -53,7 +53,7 @@ func TestAKnownChecksumIsNotComputedAgain(t *testing.T) {
 // TestEveryHostKnowsTheChecksums proposes operations of all sizes and looks at what the hosts' logs hold.
 func TestEveryHostKnowsTheChecksums(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, testConfig())
+		c := newTestCluster(t, 3, withLargeBatches(testConfig()))
 		leader := c.leader(t)
 		var want []string
 		for n := range 10 {

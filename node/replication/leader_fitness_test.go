@@ -23,8 +23,7 @@ type faultyCluster struct {
 }
 
 func newFaultyCluster(t *testing.T, size int) *faultyCluster {
-	cfg := DefaultConfig()
-	cfg.GroupID, cfg.Name = 7, "test"
+	cfg := withLargeBatches(defaultTimings())
 	c := &faultyCluster{testCluster: layTestCluster(t, size, cfg), delays: map[*testHost]*atomic.Int64{}}
 	for _, h := range c.hosts {
 		delay := new(atomic.Int64)
@@ -73,6 +72,14 @@ func (c *faultyCluster) work(d time.Duration) {
 			}
 		}
 	}
+}
+
+// aWhile returns for how long a test watches that nothing changes.
+func aWhile() time.Duration {
+	if testing.Short() {
+		return 20 * time.Second
+	}
+	return time.Minute
 }
 
 // problems returns the texts of all problems of links and disks.
@@ -132,7 +139,7 @@ func TestTheFittestHostLeadsAndKeepsLeading(t *testing.T) {
 			require.Contains(t, test.leaders, id)
 			leader := c.leader(t)
 			term := leader.replica.Status().Term
-			for range 6 {
+			for range aWhile() / (10 * time.Second) {
 				require.ErrorIs(t, leader.replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
 				c.work(10 * time.Second)
 			}
@@ -178,7 +185,7 @@ func TestALeaderStaysIfNoOtherHostIsFitter(t *testing.T) {
 			c := newFaultyCluster(t, 3)
 			term := c.hosts[0].replica.Status().Term
 			fault(t, c)
-			c.work(time.Minute)
+			c.work(aWhile())
 			require.True(t, c.hosts[0].replica.IsLeader())
 			require.Equal(t, term, c.hosts[0].replica.Status().Term)
 		})
@@ -325,7 +332,7 @@ func TestAHostWhoseDiskStuttersGivesUpTheLeadership(t *testing.T) {
 			heal := c.stutter(stall, period, 0)
 			c.work(2*period + 6*time.Second)
 			require.NotEqual(t, "host-0", c.leader(t).id)
-			c.work(time.Minute)
+			c.work(aWhile())
 			require.ErrorIs(t, c.leader(t).replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
 			require.Contains(t, c.problems(), "host-0: ")
 			heal()

@@ -9,13 +9,13 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// requireLeaderStays checks that one of some hosts leads after a time, and for the next minute.
+// requireLeaderStays checks that one of some hosts leads after a time, and for a while after that.
 func (c *faultyCluster) requireLeaderStays(t *testing.T, after time.Duration, hosts string) {
 	t.Helper()
 	c.work(after)
 	require.Contains(t, hosts, c.leader(t).id)
 	term := c.leader(t).replica.Status().Term
-	c.work(time.Minute)
+	c.work(aWhile())
 	require.Equal(t, term, c.leader(t).replica.Status().Term)
 }
 

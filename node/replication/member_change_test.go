@@ -370,7 +370,7 @@ func TestAMemberThatIsRemovedBlocksNoElection(t *testing.T) {
 // raft keeps a configuration that its log could not take. So the host ends, and starts again from its log.
 func TestAChangeThatFindsNoRoomEndsTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layTestCluster(t, 1, changingConfig())
+		c := layTestCluster(t, 1, withLargeBatches(changingConfig()))
 		h, disk, ended := c.hosts[0], memdisk.New(), make(chan error, 1)
 		disk.SetCapacity(32 << 20)
 		h.disk, h.fail = disk, func(err error) {

@@ -35,13 +35,13 @@ type changingCluster struct {
 // operation is lost, and in the end the group has a leader.
 func TestNothingIsLostWhileMembersChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := uint64(1)
+		seed, duration := uint64(1), 5*time.Second
 		if !testing.Short() {
-			seed = rand.Uint64()
+			seed, duration = rand.Uint64(), 12*time.Second
 		}
 		t.Logf("seed %d", seed)
 		c := &changingCluster{testCluster: newChangingCluster(t, 3), t: t, random: rand.New(rand.NewPCG(seed, 1))}
-		for end := time.Now().Add(12 * time.Second); time.Now().Before(end); {
+		for end := time.Now().Add(duration); time.Now().Before(end); {
 			time.Sleep(time.Duration(c.random.IntN(30)) * time.Millisecond)
 			c.disturb()
 			if leader := c.whoLeads(); leader != nil {

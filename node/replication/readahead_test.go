@@ -20,7 +20,7 @@ func TestAReplayDoesNotHoldItsLogInMemory(t *testing.T) {
 	}
 	runVirtual(t, "all hosts restart, and one is behind", func(t *testing.T) {
 		const entries, entryBytes = 100, 200 << 10
-		c := newTestCluster(t, 3, testConfig())
+		c := newTestCluster(t, 3, withLargeBatches(testConfig()))
 		leader, late := c.leader(t), c.hosts[2]
 		late.stop()
 		var want []string

@@ -196,7 +196,7 @@ func TestARejoinWaitsForRoomOnTheDisk(t *testing.T) {
 
 func TestARejoinMayUseTheReserve(t *testing.T) {
 	runVirtual(t, "mark", func(t *testing.T) {
-		c := newTestCluster(t, 3, testConfig())
+		c := newTestCluster(t, 3, withLargeBatches(testConfig()))
 		leader := c.leader(t)
 		wiped, third := c.others(leader)
 		propose(t, leader, "a")

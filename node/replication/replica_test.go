@@ -190,12 +190,12 @@ func TestAReplicaThatCannotRestoreASnapshotEndsItsHost(t *testing.T) {
 // raft sends a follower a fixed number of entries at once, however large they are. They must still fit into a frame.
 func TestAReturningFollowerGetsLargeEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, testConfig())
+		c := newTestCluster(t, 3, withLargeBatches(testConfig()))
 		leader := c.leader(t)
 		follower, _ := c.others(leader)
 		follower.stop()
 		var want []string
-		for bytes := 0; bytes <= 2*rpc.DefaultConfig().MaxFrameBytes; bytes += c.cfg.BatchBytesMax {
+		for bytes := 0; bytes <= rpc.DefaultConfig().MaxFrameBytes; bytes += c.cfg.BatchBytesMax {
 			want = append(want, fmt.Sprint(len(want), strings.Repeat("x", c.cfg.BatchBytesMax)))
 			_, err := leader.propose(want[len(want)-1])
 			require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 func TestALeaderReplacesADamagedSnapshotThatAFollowerNeeds(t *testing.T) {
 	for place, offset := range map[string]int64{"header": 20, "contents": 5000} {
 		runVirtual(t, place, func(t *testing.T) {
-			cfg := testConfig()
+			cfg := defaultTimings()
 			cfg.TrailingBytes = 0
 			c := newTestCluster(t, 3, cfg)
 			leader, away := c.leader(t), c.hosts[2]

@@ -44,7 +44,7 @@ func TestALeaderStopsWhileAFollowerRestoresASnapshot(t *testing.T) {
 // newSlowFollower returns a cluster, and what its leader has. The follower needs a snapshot, and
 // restores takes long for each operation in it.
 func newSlowFollower(t *testing.T, restores time.Duration) (c *testCluster, leader, follower *testHost, want []string) {
-	cfg := testConfig()
+	cfg := withLargeBatches(testConfig())
 	cfg.HeartbeatTimeout, cfg.CommitTimeout, cfg.CheckInterval = 2*time.Second, time.Second, time.Second
 	cfg.SnapshotBytes, cfg.TrailingBytes = 64<<10, 0
 	c = newTestCluster(t, 3, cfg)

@@ -21,7 +21,7 @@ func firstLeader() raft.RPCHeader {
 
 // loneFollower returns the only host of three that runs.
 func loneFollower(t *testing.T) *testHost {
-	cfg := changingConfig()
+	cfg := withLargeBatches(changingConfig())
 	cfg.Supports.Oldest = 1 // the level of this group is never raised
 	h := layTestCluster(t, 3, cfg).hosts[1]
 	h.start()
@@ -179,7 +179,7 @@ func TestEntriesOfAFailedAppendAreNotConfirmed(t *testing.T) {
 
 func TestAHostEndsIfItRemovedEntriesAndCannotReplaceThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := layTestCluster(t, 3, testConfig()).hosts[1]
+		h := layTestCluster(t, 3, withLargeBatches(testConfig())).hosts[1]
 		ended := make(chan error, 1)
 		h.fail = func(err error) { ended <- err }
 		h.start()

@@ -132,7 +132,7 @@ func TestAReplicaStartsWithAllItsDataOrNotAtAll(t *testing.T) {
 
 // singleConfig is of a group of one host.
 func singleConfig() Config {
-	cfg := testConfig()
+	cfg := withLargeBatches(testConfig())
 	cfg.HostID, cfg.Members, cfg.Preferred = "a", []Member{{ID: "a"}}, true
 	return cfg
 }
