@@ -150,11 +150,14 @@ func (c *cluster) soon() context.Context {
 	return ctx
 }
 
-// await waits in virtual time.
+// await waits in virtual time. It asks less often the longer it waits, because most questions are requests.
 func (c *cluster) await(what string, done func() bool) {
 	c.t.Helper()
-	for until := time.Now().Add(2 * time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
-		require.True(c.t, time.Now().Before(until), "waited in vain until %s", what)
+	began := time.Now()
+	for !done() {
+		waited := time.Since(began)
+		require.Less(c.t, waited, 2*time.Minute, "waited in vain until %s", what)
+		time.Sleep(max(100*time.Millisecond, waited/20))
 	}
 }
 

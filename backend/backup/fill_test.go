@@ -16,6 +16,9 @@ func TestAQueueThatDoesNotFitStopsNoOther(t *testing.T) {
 	for _, kind := range []string{"leader", "leaderless"} {
 		for _, acceptLoss := range []bool{false, true} {
 			t.Run(fmt.Sprint(kind, " ", acceptLoss), func(t *testing.T) {
+				if testing.Short() && acceptLoss != (kind == "leaderless") {
+					t.Skip("-short runs each kind of queue once, and each choice once")
+				}
 				synctest.Test(t, func(t *testing.T) {
 					lost := newCluster(t, 1, 1).withRoot()
 					lost.create("before", "ChasquiReplication", kind)

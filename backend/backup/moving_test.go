@@ -105,6 +105,9 @@ func TestWhatATopicFeedsDuringABackupComesBackOnce(t *testing.T) {
 	for _, kind := range []string{"", ".fifo"} {
 		for late, what := range []string{"queue", "subscription"} {
 			t.Run(what+kind+" is late", func(t *testing.T) {
+				if testing.Short() && (kind == ".fifo") != (what == "subscription") {
+					t.Skip("-short runs each kind of queue once, and each late capture once")
+				}
 				synctest.Test(t, func(t *testing.T) { backUpWhileFeeding(t, "news"+kind, "fed"+kind, backendAt(late)) })
 			})
 		}

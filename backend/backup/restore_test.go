@@ -84,13 +84,17 @@ func replayFrom(start time.Time) string {
 
 // The archive is replayed from a restored cluster, in which most of it is in segments on disk.
 func TestTheArchiveOfATopicIsRestored(t *testing.T) {
+	messages := 2000
+	if testing.Short() {
+		messages = 300
+	}
 	synctest.Test(t, func(t *testing.T) {
 		lost := newCluster(t, 1, 2).withRoot()
 		lost.feed("news.fifo", "fed.fifo")
 		lost.sns("SetTopicAttributes", "TopicArn", topicARN("news.fifo"),
 			"AttributeName", "ArchivePolicy", "AttributeValue", `{"MessageRetentionPeriod":"1"}`)
 		start := time.Now()
-		bodies := numbered(2000)
+		bodies := numbered(messages)
 		lost.publish("news.fifo", bodies...)
 		time.Sleep(settle)
 		requireInOrder(t, bodies, bodiesOf(lost.drain("fed.fifo")))

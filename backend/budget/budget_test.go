@@ -23,7 +23,11 @@ func report(s *Source, holdings []queue.Holding) {
 
 // Drawn queues take all that they can get, one after the other or in turns.
 func TestGreedyQueuesLeaveRoomForSmallQueues(t *testing.T) {
-	for seed := range uint64(40) {
+	seeds := uint64(40)
+	if testing.Short() {
+		seeds = 8
+	}
+	for seed := range seeds {
 		random := rand.New(rand.NewPCG(seed, 0))
 		limit, accounts := int64(16*mib<<random.IntN(10)), 1+random.IntN(5)
 		h := New(limit)

@@ -366,15 +366,19 @@ func TestADeleteIsKnownWhereTheMessageIsHandedOut(t *testing.T) {
 	})
 }
 
-// TestWhatAnAsynchronousQueueLoses destroys the disk of a host under load, 20 times. What it had accepted is lost only
-// as far as it was on no other disk. With -v the test shows how much that is.
+// TestWhatAnAsynchronousQueueLoses destroys the disk of a host under load, many times. What it had accepted is lost
+// only as far as it was on no other disk. With -v the test shows how much that is.
 func TestWhatAnAsynchronousQueueLoses(t *testing.T) {
+	disks := 20
+	if testing.Short() {
+		disks = 4
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.partition = queue.Asynchronous
 		c.configure()
 		accepted, lost, unshipped := 0, 0, 0
-		for range 20 {
+		for range disks {
 			m := c.running["host-0"].member
 			ctx, cancel := context.WithCancel(t.Context())
 			pace := time.NewTicker(400 * time.Microsecond) // 2,500 messages a second
@@ -425,8 +429,8 @@ func TestWhatAnAsynchronousQueueLoses(t *testing.T) {
 			accepted, lost = accepted+len(sent), lost+missing
 			c.do("host-1", queue.Command{Kind: queue.KindPurge})
 		}
-		t.Logf("%d of %d accepted messages were lost with 20 disks; up to %d were on no other disk at a time", lost,
-			accepted, unshipped)
+		t.Logf("%d of %d accepted messages were lost with %d disks; up to %d were on no other disk at a time", lost,
+			accepted, disks, unshipped)
 		require.Less(t, lost, accepted/2)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
+	"reflect"
 	"runtime"
 	"testing"
 	"weak"
@@ -147,18 +148,14 @@ func (r *regions) check() {
 
 // within reports whether part lies in whole.
 func within(whole, part []byte) bool {
-	for i := range whole {
-		if len(part) > 0 && &whole[i] == &part[0] {
-			return true
-		}
-	}
-	return false
+	start, at := reflect.ValueOf(whole).Pointer(), reflect.ValueOf(part).Pointer()
+	return len(part) > 0 && start <= at && at < start+uintptr(len(whole))
 }
 
 // TestEntryMemoryIsFreedWhenLessThanHalfIsUsed applies random entries, and overwrites those of which less than half
 // is used. No message may change. A snapshot may still use such entries, so this test takes none.
 func TestEntryMemoryIsFreedWhenLessThanHalfIsUsed(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range seedsToTry(8) {
 		r := newRegions(t, seed)
 		borrowed := false
 		for step := range 400 {

@@ -11,7 +11,7 @@ import (
 // TestReceiversGetWhatTheyCanOpen receives with random data keys from a standard queue, some of whose tenants are
 // noisy. Each receive must deliver as many messages as there are under its keys.
 func TestReceiversGetWhatTheyCanOpen(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range seedsToTry(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		m, nowMs := NewState(), int64(1)
 		apply := func(c Command) *Result {

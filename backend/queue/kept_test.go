@@ -308,7 +308,10 @@ func TestEachDeletedMessageIsKeptOnceAndReplayedAtMostOnce(t *testing.T) {
 }
 
 func TestKeptMessagesTakeLittleMemory(t *testing.T) {
-	const messages = 20_000
+	messages := 20_000
+	if testing.Short() {
+		messages = 4000
+	}
 	t.Run("in a busy queue", func(t *testing.T) {
 		r := newKeptRun(t, func(*Settings) {})
 		before := r.state.Totals().Memory

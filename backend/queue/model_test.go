@@ -684,3 +684,11 @@ func boolToInt(given bool) int {
 	}
 	return 0
 }
+
+// seedsToTry returns how many seeds a randomized test tries: all, or with -short a fifth, as package rapid does.
+func seedsToTry(all uint64) uint64 {
+	if testing.Short() {
+		return (all + 4) / 5
+	}
+	return all
+}

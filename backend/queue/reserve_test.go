@@ -112,8 +112,8 @@ func handlesIn(messages []Message) (handles []Handle) {
 
 // Each step goes to a queue with reservations and to one without. Consumers must not be able to tell them apart.
 func TestAReservationDeliversWhatOrdinaryReceivesWould(t *testing.T) {
-	offered := 0
-	for seed := range uint64(100) {
+	offered, seeds := 0, seedsToTry(100)
+	for seed := range seeds {
 		random := rand.New(rand.NewPCG(seed, 0))
 		ahead := newReserver(t, plainQueue)
 		ordinary := newReserver(t, plainQueue)
@@ -162,7 +162,7 @@ func TestAReservationDeliversWhatOrdinaryReceivesWould(t *testing.T) {
 		got, _ := ahead.state.Stats(reservedPartition, ahead.nowMs)
 		require.Equal(t, want, got, seed)
 	}
-	require.Greater(t, offered, 5000)
+	require.Greater(t, offered, 50*int(seeds))
 }
 
 func TestAfterALostClaimNoReservedMessageIsDeliveredUntilItsTimeoutHasEnded(t *testing.T) {

@@ -290,8 +290,12 @@ func write(t *testing.T, records ...[]byte) []byte {
 func TestFraming(t *testing.T) {
 	sizes := []int{0, 1, 127, 128, 16383, 16384, chunkBytes - 4, chunkBytes - 3, chunkBytes - 2, chunkBytes,
 		3*chunkBytes - 3, 5 * chunkBytes}
+	secondSizes := sizes
+	if testing.Short() {
+		secondSizes = []int{0, 128, chunkBytes - 3}
+	}
 	for _, first := range sizes {
-		for _, second := range sizes {
+		for _, second := range secondSizes {
 			records := [][]byte{make([]byte, first), make([]byte, second), []byte("the last")}
 			for i := range records {
 				for j := range records[i] {

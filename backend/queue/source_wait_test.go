@@ -133,7 +133,9 @@ func TestTheScopeOfDeduplicationChangesWhileMessagesWait(t *testing.T) {
 // TestMessagesAreFreeInPortions ends the source while many messages wait, and others come.
 func TestMessagesAreFreeInPortions(t *testing.T) {
 	m := newMoving(t)
-	for n := range 2*releaseMax/BatchMax + 1 {
+	const batches = 2*releaseMax/BatchMax + 1
+	for n := range batches {
+		m.keepsState = testing.Short() && n < batches-1 // one snapshot of all messages, and not one for each batch
 		var sends []Send
 		for i := range BatchMax {
 			sends = append(sends, m.named(fmt.Sprintf("a%04d", n*BatchMax+i)))

@@ -38,7 +38,7 @@ func TestBodiesWaitOnTheDiskInEveryState(t *testing.T) {
 		"at most once": {queue.Settings{Delivery: queue.AtMostOnce}, queue.Send{DelayMs: 60_000, Group: "t"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "plain" && name != "delay" {
+			if testing.Short() && name != "delay" {
 				t.Skip("each backlog has 24 MB, so -short runs a sample")
 			}
 			inShortage(t, func(t *testing.T, w *shortage) {

@@ -340,7 +340,11 @@ func TestASearchFindsAGroupBesideAnotherBacklog(t *testing.T) {
 
 // Resident bodies and the active segment give way, so a search needs room only for its headers.
 func TestBodiesDoNotStopASearch(t *testing.T) {
-	for messages := 200; messages < 206; messages++ { // each number leaves another active segment
+	most := 205
+	if testing.Short() {
+		most = 201
+	}
+	for messages := 200; messages <= most; messages++ { // each number leaves another active segment
 		const limit, others = 1 << 20, 250 << 10
 		withMemory(t, limit, func(t *testing.T, w *shortage) {
 			w.server.budget.NewSource().Report(others, []queue.Holding{{Queue: 2, Account: "other", Memory: others}})

@@ -16,6 +16,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/level"
+	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
@@ -30,7 +31,7 @@ const (
 	stateBytesMax = 4 << 20
 )
 
-// world is one backend host with one slot, on real TCP, and a client that knows its address.
+// world is one backend host with one slot, and a client that knows its address.
 type world struct {
 	t       *testing.T
 	host    node.Host
@@ -48,14 +49,18 @@ func (h oneHost) SlotLeader(uint16) (string, bool) { return h.address, true }
 func (h oneHost) SlotMembers(uint16) []string      { return []string{h.address} }
 func (h oneHost) Refresh(context.Context) error    { return nil }
 
+// newWorld starts a world in real time, on real TCP, with a disk in memory.
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	return newWorldOn(t, nodetest.RealHost(t), 4<<20, stateBytesMax)
+	host := nodetest.RealHost(t)
+	host.Disk = memdisk.New()
+	electSoon := func(c *Config) { c.Replication.HeartbeatTimeout = 50 * time.Millisecond }
+	return newWorldOn(t, host, 4<<20, stateBytesMax, electSoon)
 }
 
-func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *world {
+func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64, adjust ...func(*Config)) *world {
 	t.Helper()
-	w := newUnplacedWorld(t, host, "backend-1", map[string]string{}, segmentBytes, stateBytes)
+	w := newUnplacedWorld(t, host, "backend-1", map[string]string{}, segmentBytes, stateBytes, adjust...)
 	require.NoError(t,
 		w.server.Ensure([]Placement{{Slot: slot0, Members: []replication.Member{{ID: "backend-1", Address: w.address}},
 			Replicas: []replicas.Placed{{Name: "backend-1"}}}}))
@@ -64,7 +69,7 @@ func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *w
 
 // newUnplacedWorld starts a host without slots, and adds it to addresses.
 func newUnplacedWorld(t *testing.T, host node.Host, id string, addresses map[string]string,
-	segmentBytes, stateBytes int64) *world {
+	segmentBytes, stateBytes int64, adjust ...func(*Config)) *world {
 	t.Helper()
 	cfg := wal.DefaultConfig()
 	cfg.SegmentBytes, cfg.WriteDeadline = segmentBytes, patience
@@ -80,7 +85,10 @@ func newUnplacedWorld(t *testing.T, host node.Host, id string, addresses map[str
 	limits := DefaultConfig()
 	limits.MaxStateBytes = stateBytes
 	limits.Backlog.FileBytes = segmentBytes // as in cmd/chasqui
-	limits.Replication.HostID, limits.Replication.HeartbeatTimeout = id, 50*time.Millisecond
+	limits.Replication.HostID = id
+	for _, change := range adjust {
+		change(&limits)
+	}
 	server := New(host, rpcServer, groups, limits)
 	server.ObserveLevel(level.Newest)
 	host.Tasks.Go("serve", func(context.Context) {

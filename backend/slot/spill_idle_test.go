@@ -97,6 +97,9 @@ var backlogShapes = map[string]struct {
 func TestManySmallBacklogsStayWithinTheBudget(t *testing.T) {
 	for name, c := range backlogShapes {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "standard" {
+				t.Skip("each backlog has 24 MB, and the next test spills small queues of every shape")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				s, ids := startWithSmallQueues(t, 600, c.fifo, c.shape)
 				require.LessOrEqual(t, s.residentMemoryOf(ids...), int64(budget.WaitingBytes))
@@ -129,11 +132,15 @@ func (s *Slot) fillOtherSlots() (share int64) {
 }
 
 func TestMessagesThatTrickleInDoNotKeepASegmentEach(t *testing.T) {
+	queues := 60
+	if testing.Short() {
+		queues = 15 // which still take twice the slot's share of memory
+	}
 	for name, c := range backlogShapes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const messages = 40
-				s, ids := startWithSmallQueues(t, 60, c.fifo, c.shape)
+				s, ids := startWithSmallQueues(t, queues, c.fifo, c.shape)
 				s.fillOtherSlots()
 				for n := uint64(5); n < messages; n++ {
 					for _, id := range ids {
