@@ -237,6 +237,13 @@ func (b codeBackend) Do(context.Context, backend.Call, uint16, *queue.Command) (
 	return &queue.Result{Code: b.code}, nil
 }
 
+// Wait finds nothing, as at a partition whose code stays the same.
+func (b codeBackend) Wait(_ context.Context, _ uint16, _ queue.PartitionID, _ uint64, _ int,
+	wait time.Duration) (bool, error) {
+	b.Pause(wait)
+	return false, nil
+}
+
 func TestStaleRecordsAreRefusedAndLoadedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -94,7 +94,7 @@ func TestADeadPartTouchesNoOtherCalls(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && name != "a slot" {
-				t.Skip("each flood has 25,000 requests, so -short runs only one")
+				t.Skip("each flood has thousands of requests, so -short runs only one")
 			}
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
@@ -102,7 +102,11 @@ func TestADeadPartTouchesNoOtherCalls(t *testing.T) {
 				h := &hung{world: w}
 				cache := &hungRecords{w.NewRecords(), h}
 				slots := bulkhead.NewSlots(w.Host, h, h)
-				s, err := NewServer(w.Host, DefaultConfig(), h, cache, slots)
+				config := DefaultConfig()
+				if testing.Short() {
+					config.MaxInFlight /= 4
+				}
+				s, err := NewServer(w.Host, config, h, cache, slots)
 				require.NoError(t, err)
 				slots.SetCapacityFunc(s.FreeCapacity)
 				defer s.Close()

@@ -68,10 +68,10 @@ func TestABrokenClientCannotFillTheLog(t *testing.T) {
 		var log bytes.Buffer
 		w.Host.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s := w.frontend(t)
-		const minutes = 4
-		for range minutes * 60 * 100 {
+		const minutes, perSecond = 4, 10 * linesPerSecond
+		for range minutes * 60 * perSecond {
 			s.Send("GetQueueUrl", `{"QueueName": "none"}`)
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(time.Second / perSecond)
 		}
 		require.InDelta(t, linesBurst+minutes*60*linesPerSecond, strings.Count(log.String(), "\n"), 2)
 	})

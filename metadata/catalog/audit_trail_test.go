@@ -96,8 +96,9 @@ func fullTrail(t testing.TB) *catalog.Catalog {
 	last := map[int]uint64{}
 	for i := range 9 * 1000 {
 		account, policies := i%9+1, map[string]string{}
+		policy := fmt.Sprintf("%01000d", i)
 		for name := range 10 {
-			policies[fmt.Sprint(name)] = fmt.Sprintf("%01000d", i)
+			policies[fmt.Sprint(name)] = policy
 		}
 		change := catalog.Command{Kind: catalog.KindSetIdentity, IfVersion: last[account], Actor: &catalog.Actor{KeyID: "K"},
 			Identity: catalog.Identity{IdentityID: catalog.IdentityID{Account: fmt.Sprintf("%012d", account)},

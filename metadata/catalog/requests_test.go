@@ -25,11 +25,11 @@ func TestRememberedResultsAreBoundedBySize(t *testing.T) {
 		return id
 	}
 	const changes = 6000
+	tags := map[string]string{}
+	for key := range 50 {
+		tags[string(rune('A'+key))] = strings.Repeat("x", 256)
+	}
 	for i := 1; i <= changes; i++ {
-		tags := map[string]string{}
-		for key := range 50 {
-			tags[string(rune('A'+key))] = strings.Repeat("x", 256)
-		}
 		change(&catalog.Command{Kind: catalog.KindSetAttributes, Account: "1", Name: "q", Tags: tags, RequestID: id(i)})
 	}
 	_, first := c.CachedResult(id(1))

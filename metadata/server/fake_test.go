@@ -37,6 +37,8 @@ type cluster struct {
 	host    node.Host
 	servers []*Server
 	logs    []*nodetest.Output // of each server
+	// handlers has the result of Server.handlers for each server that was called. It is too slow for each heartbeat.
+	handlers sync.Map
 
 	mu       sync.Mutex // guards the fields below
 	leader   int        // index of the host that leads; -1 for none
@@ -123,13 +125,21 @@ func (c *cluster) Call(ctx context.Context, address string, m rpc.Method, body [
 		if metaAddress(i) != address {
 			continue
 		}
-		answer, err := s.answer(ctx, m, body)
+		answer, err := c.handlersOf(s)[m](ctx, body)
 		if (m == metadata.MethodChange || m == metadata.MethodAdminister) && err == nil && c.losesAnswer() {
 			return nil, fmt.Errorf("%w: connection lost", rpc.ErrUnknown)
 		}
 		return answer, err
 	}
 	return nil, fmt.Errorf("%w: no such host", rpc.ErrNotSent)
+}
+
+func (c *cluster) handlersOf(s *Server) map[rpc.Method]handler {
+	all, known := c.handlers.Load(s)
+	if !known {
+		all, _ = c.handlers.LoadOrStore(s, s.handlers())
+	}
+	return all.(map[rpc.Method]handler)
 }
 
 func (s *Server) answer(ctx context.Context, m rpc.Method, body []byte) ([]byte, error) {
@@ -173,14 +183,19 @@ func (c *cluster) beat(h catalog.Host, groups ...replicas.Status) *metadata.Hear
 func (c *cluster) send(info metadata.HeartbeatInfo) *metadata.HeartbeatResponse {
 	c.t.Helper()
 	info.Vitals.Level = cmp.Or(info.Vitals.Level, level.Newest)
-	var answer metadata.HeartbeatResponse
+	var last []byte
+	request := msgpack.Encode(&info)
 	for i := range c.servers {
-		body, err := c.Call(context.Background(), metaAddress(i), metadata.MethodHeartbeat, msgpack.Encode(&info))
+		body, err := c.Call(context.Background(), metaAddress(i), metadata.MethodHeartbeat, request)
 		if errors.Is(err, rpc.ErrNotSent) {
 			continue
 		}
 		require.NoError(c.t, err)
-		require.NoError(c.t, msgpack.Decode(body, &answer))
+		last = body
+	}
+	var answer metadata.HeartbeatResponse
+	if last != nil {
+		require.NoError(c.t, msgpack.Decode(last, &answer))
 	}
 	return &answer
 }

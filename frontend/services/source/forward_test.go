@@ -209,7 +209,7 @@ func TestABacklogBringsNoForwardedMessageTwice(t *testing.T) {
 					send(test.before + i)
 					time.Sleep(300 * time.Millisecond) // as fast as they are forwarded
 				}
-				time.Sleep(time.Hour)
+				time.Sleep(longTime())
 				require.True(t, s.IsEmpty(here))
 				came := old.ReceiveAll(there)
 				require.Len(t, came, test.before+test.meanwhile)
@@ -294,7 +294,7 @@ func TestNothingIsForwardedWithoutAKey(t *testing.T) {
 			Patch: catalog.Patch{Given: []string{"PushKey"}, Values: catalog.Attributes{PushKey: "sealed:AAAA"}}})
 		s.OK("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"VisibilityTimeout": "60"}})
 		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "b"})
-		time.Sleep(time.Hour)
+		time.Sleep(longTime())
 		require.True(t, old.IsEmpty(old.URL))
 		require.False(t, s.IsEmpty(url), "it is still here")
 	})
@@ -323,7 +323,7 @@ func TestWhatCannotBeForwarded(t *testing.T) {
 			"ChasquiPushFormat": "sqs", "ChasquiPushKey": "AKIA:secret"}})
 		url := s.Create("q", servicetest.Forwarded("q")...)
 		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
-		time.Sleep(time.Hour)
+		time.Sleep(longTime())
 		require.Len(t, s.Receive(url), 1)
 		require.True(t, old.IsEmpty(old.URL))
 	})

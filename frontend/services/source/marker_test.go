@@ -479,10 +479,10 @@ func markInVain(t *testing.T, kind, right string) {
 	s.PushTo(w, old.ServeHTTP)
 	s.OK("SendMessage", document{"QueueUrl": here, "MessageBody": "a", "MessageGroupId": "g",
 		"MessageDeduplicationId": "a"})
-	time.Sleep(time.Hour)
+	time.Sleep(longTime())
 	require.Empty(t, s.Receive(here))
 	require.Contains(t, s.SourceOf(here).Trouble, right)
-	require.Less(t, asked.Load(), int32(80))
+	require.Less(t, asked.Load(), int32(20+longTime().Minutes()))
 	may.Store(true)
 	time.Sleep(2 * time.Minute)
 	require.Len(t, s.Receive(here), 1)

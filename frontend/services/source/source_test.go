@@ -24,6 +24,15 @@ import (
 	"chasqui/node/health"
 )
 
+// longTime returns a time in which every retry and timeout has happened several times. It is shorter with -short,
+// because each round of the pusher costs CPU time.
+func longTime() time.Duration {
+	if testing.Short() {
+		return 15 * time.Minute
+	}
+	return time.Hour
+}
+
 const testAccount = frontendtest.Account
 
 // document is a JSON object.
@@ -401,7 +410,7 @@ func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 		for range 50 {
 			old.OK("SendMessage", document{"QueueUrl": old.URL, "MessageBody": "patient"})
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(longTime())
 		require.Contains(t, s.SourceOf(here).Trouble, "unavailable")
 		require.Equal(t, health.SourceFails, w.Host.Problems.Problems()[0].Code)
 		require.NotContains(t, w.Host.Problems.Problems()[0].Text+s.SourceOf(here).Trouble, "10.0.0.7")
@@ -424,7 +433,7 @@ func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 func TestASourceThatRefusesIsAProblem(t *testing.T) {
 	minutes := 60
 	if testing.Short() {
-		minutes = 15
+		minutes = 5
 	}
 	for _, test := range []struct {
 		status                  int

@@ -14,6 +14,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/sns"
 )
@@ -23,14 +24,20 @@ type archived struct {
 	*servicetest.Server
 	w                        *servicetest.World
 	topic, url, subscription string
+	pusher                   *push.Pusher
 }
 
 func newArchived(t *testing.T, days int) *archived {
 	w, c, topic := servicetest.NewTopic(t, "payments.fifo", "ContentBasedDeduplication", "true",
 		"ArchivePolicy", fmt.Sprintf(`{"MessageRetentionPeriod":"%d"}`, days))
-	c.PushTo(w, nil)
+	pusher := c.PushTo(w, nil)
 	url, subscription := c.SubscribeQueue(topic, "ledger.fifo", servicetest.RawDelivery...)
-	return &archived{Server: c, w: w, topic: topic, url: url, subscription: subscription}
+	return &archived{Server: c, w: w, topic: topic, url: url, subscription: subscription, pusher: pusher}
+}
+
+// pass lets hours pass, in most of which no pusher runs.
+func (a *archived) pass(d time.Duration) {
+	sleepBeside(a.pusher, d, func() { a.pusher = a.PushTo(a.w, nil) })
 }
 
 // publish publishes a message in each second, and returns the time of the first.
@@ -291,10 +298,10 @@ func TestAReplayCanStartAtTheBeginningOfAnArchiveThatExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newArchived(t, 1)
 		a.publish("old")
-		time.Sleep(20 * time.Hour)
+		a.pass(20 * time.Hour)
 		a.publish("new")
 		require.Equal(t, []string{"old", "new"}, a.delivered())
-		time.Sleep(10 * time.Hour)
+		a.pass(10 * time.Hour)
 
 		shown := a.attributes("GetTopicAttributes", "TopicArn", a.topic)["BeginningArchiveTime"]
 		beginning, err := time.Parse(time.RFC3339, shown)

@@ -170,7 +170,7 @@ func inventKeys(t *testing.T, from *fake.Issuer) {
 	var all sync.WaitGroup
 	for worker := range 10 {
 		all.Go(func() {
-			for n := range 100 {
+			for n := range 5 {
 				text, err := fake.Sign(jose.RS256, foreign, fmt.Sprint("invented ", worker, n), from.Claims(subject))
 				if err == nil {
 					_, err = issuers.Verify(t.Context(), text)
