@@ -207,10 +207,11 @@ var alterations = []alteration{
 func TestAlteredLogsAreCaught(t *testing.T) {
 	tried := map[string]int{}
 	enough, least := attempts()
-	for seed := range uint64(40) {
+	isUntried := func(a alteration) bool { return tried[a.name] < enough }
+	for seed := uint64(0); seed < 40 && slices.ContainsFunc(alterations, isUntried); seed++ {
 		w, h := auditedSeed(seed)
 		for i, a := range alterations {
-			if tried[a.name] == enough {
+			if !isUntried(a) {
 				continue
 			}
 			entries, told := slices.Clone(w.entries), slices.Clone(h)

@@ -51,7 +51,7 @@ func TestJudgeDoesWhatBothLayersDo(t *testing.T) {
 // A rule that sees nothing and a model that does are a failure of their own, whichever of them is right.
 func TestLayersMustAgree(t *testing.T) {
 	h, options := validHistory(3)
-	m := newMutation(h, options, 1)
+	m := newMutation(indexed(h, options), 1)
 	require.True(t, m.overlapIn(true))
 	broken := m.history()
 
@@ -151,7 +151,7 @@ func TestManySendsAtOnceAreJudged(t *testing.T) {
 
 func TestViolationsOfModelsSpeakPlainly(t *testing.T) {
 	h, options := validHistory(3)
-	m := newMutation(h, options, 1)
+	m := newMutation(indexed(h, options), 1)
 	require.True(t, m.resurrectIn(true))
 	verdict := modelsAlone(m.history(), options)
 	require.Equal(t, 1, verdict.Found[PorcupineFIFO])
@@ -165,7 +165,7 @@ func TestViolationsOfModelsSpeakPlainly(t *testing.T) {
 
 func TestThePictureShowsTheOffendingWindow(t *testing.T) {
 	h, options := validHistory(3)
-	m := newMutation(h, options, 1)
+	m := newMutation(indexed(h, options), 1)
 	require.True(t, m.resurrectIn(true))
 	var page bytes.Buffer
 	title, err := Picture(&page, m.history(), options,

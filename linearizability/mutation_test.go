@@ -17,7 +17,8 @@ type mutation struct {
 	h []Operation
 }
 
-func newMutation(h []Operation, options Options, seed uint64) *mutation {
+// indexed returns the index of a valid history. The mutations of that history share it, and only read it.
+func indexed(h []Operation, options Options) *checker {
 	known := &checker{history: h, options: options, slack: 2*int64(options.ClockBound) + int64(resolution)}
 	known.index()
 	for _, q := range known.queues {
@@ -25,7 +26,12 @@ func newMutation(h []Operation, options Options, seed uint64) *mutation {
 			q.groups = groupsOf(q)
 		}
 	}
-	m := &mutation{rng: rand.New(rand.NewPCG(seed, 1)), options: options, known: known, h: slices.Clone(h)}
+	return known
+}
+
+func newMutation(known *checker, seed uint64) *mutation {
+	m := &mutation{rng: rand.New(rand.NewPCG(seed, 1)), options: known.options, known: known}
+	m.h = slices.Clone(known.history)
 	for i := range m.h {
 		m.h[i].Messages = slices.Clone(m.h[i].Messages)
 	}

@@ -166,7 +166,7 @@ func TestQueuesOfAServiceThatTheJudgeStartsAreDeleted(t *testing.T) {
 }
 
 func TestWhatIsMissingIsNotExamined(t *testing.T) {
-	x, err := examine(t, &Config{Seed: 1}, &fake{mistake: "short polls"})
+	x, err := examine(t, &Config{Seed: 1}, &fake{mistake: "short polls", starting: 30})
 	require.NoError(t, err)
 	var left []string
 	for _, u := range x.missing {
@@ -178,8 +178,6 @@ func TestWhatIsMissingIsNotExamined(t *testing.T) {
 		want = append(want, a.name)
 	}
 	require.Equal(t, want, left)
-	x, err = examine(t, &Config{Seed: 1}, &fake{starting: 30})
-	require.NoError(t, err)
 	require.Equal(t, outcome.Pass, x.result.Verdict())
 
 	_, err = examine(t, &Config{Level: 1, Seed: 1}, &fake{lacks: "DeleteMessage"})

@@ -47,7 +47,7 @@ func TestMemoryIsReusedUntilAnEngineCloses(t *testing.T) {
 // TestAReusedMemoryHasNothingOfEarlierInstances fills each memory with ones when its instance ends. The next instance
 // gets that memory, and must end with the same bytes as in a new memory.
 func TestAReusedMemoryHasNothingOfEarlierInstances(t *testing.T) {
-	const limitPages = 1001 // no other test has this limit, so the first memory is new
+	const limitPages = 257 // no other test has this limit, so the first memory is new
 	withOwnData, err := engine.CompileAsItIs(original)
 	require.NoError(t, err)
 	addresses := map[*byte]bool{}

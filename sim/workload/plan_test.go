@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"chasqui/linearizability"
 	"chasqui/metadata"
@@ -201,7 +202,7 @@ func movingPlan() Plan {
 func TestDeadLettersMove(t *testing.T) {
 	plan := movingPlan()
 	plan.Producers[0].Marked = 0.5
-	h := rehearse(t, 1, plan, 0.02)
+	h := rehearse(t, 1, plan, 0.02, 40*time.Second)
 	h.settled(t)
 	checked := linearizability.Check(h.notes.operations, linearizability.Options{Drained: true, StrictStandard: true,
 		Queues: plan.Described()}).Checked
@@ -231,7 +232,7 @@ func TestQueuesAreRestored(t *testing.T) {
 			{Queue: queue, EveryMs: 3000, Delete: 0.5, AwayMs: 100},
 		}
 		require.True(t, plan.Described()[queue].Restored)
-		h := rehearse(t, 1, plan, 0.05)
+		h := rehearse(t, 1, plan, 0.05, 40*time.Second)
 		h.settled(t)
 		options := linearizability.Options{Drained: true, StrictStandard: true, StrictMetadata: true,
 			Queues: plan.Described()}

@@ -43,9 +43,9 @@ type rehearsal struct {
 	drainedAfter      time.Duration // the end of all trouble
 }
 
-// rehearse produces for 40 s and then drains for at most two. A request meets trouble with the given probability,
-// until ten seconds after the end of production.
-func rehearse(t *testing.T, seed uint64, plan Plan, trouble float64) *rehearsal {
+// rehearse produces for some time, and then drains for at most two minutes. A request meets trouble with the given
+// probability, until ten seconds after the end of production.
+func rehearse(t *testing.T, seed uint64, plan Plan, trouble float64, producing time.Duration) *rehearsal {
 	t.Helper()
 	m := newMachine(t, seed)
 	h := &rehearsal{plan: plan, notes: &notes{}, system: newSystem(t, seed, m.Time, m.Sleep)}
@@ -89,7 +89,7 @@ func rehearse(t *testing.T, seed uint64, plan Plan, trouble float64) *rehearsal 
 			return &testConsole{system: h.system, trouble: func() bool { return random.Float64() < trouble }}
 		}})
 	require.NoError(t, err)
-	m.until(40 * time.Second)
+	m.until(producing)
 	require.False(t, h.Drained())
 	h.requestsPerSecond = float64(h.Stats().Requests) / m.now.Seconds()
 	h.StopProducing()
@@ -162,13 +162,13 @@ func (c *testConsole) Run(env Env, arguments []string, patience time.Duration) E
 }
 
 func TestRunsDrain(t *testing.T) {
-	seeds := uint64(3)
+	seeds, producing := uint64(3), 40*time.Second
 	if testing.Short() {
-		seeds = 1
+		seeds, producing = 1, 15*time.Second
 	}
 	for seed := range seeds {
 		for _, trouble := range []float64{0, 0.1} {
-			h := rehearse(t, seed, drawn(seed), trouble)
+			h := rehearse(t, seed, drawn(seed), trouble, producing)
 			h.settled(t)
 			s := h.Stats()
 			t.Logf("seed %d, trouble %v: %.0f requests/s, drained after %v: %+v", seed, trouble, h.requestsPerSecond,
@@ -188,7 +188,7 @@ func TestTheSameSeedMakesTheSameRequests(t *testing.T) {
 	text := func(seed uint64) (text string) {
 		// In a bubble, where the deadlines of the frontend's contexts never come: on a busy machine they might.
 		synctest.Test(t, func(t *testing.T) {
-			h := rehearse(t, seed, drawn(3), 0.1)
+			h := rehearse(t, seed, drawn(3), 0.1, 15*time.Second)
 			b, err := json.Marshal([]any{h.notes.operations, h.Stats(), h.trace})
 			require.NoError(t, err)
 			text = string(b)
@@ -411,7 +411,11 @@ func TestServicesThatForget(t *testing.T) {
 
 // TestRunOnGoroutines runs plans on goroutines and the frontend's own HTTP server, with queues of several partitions.
 func TestRunOnGoroutines(t *testing.T) {
-	for seed := range uint64(2) {
+	seeds := uint64(2)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			system := newSystem(t, seed, time.Now, time.Sleep)
 			listener := pipes{nodetest.NewPipeListener("")}

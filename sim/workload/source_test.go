@@ -103,7 +103,13 @@ func TestASourceHasADeadLetterQueue(t *testing.T) {
 		wrong(&other)
 		require.ErrorContains(t, other.Validate(), "dead-letter queue")
 	}
-	m.service = func(*http.Request) verdict { return answer(200, `{"QueueUrl":"http://sqs.test/0/q"}`) }
+	m.service = func(r *http.Request) verdict {
+		response := answer(200, `{"QueueUrl":"http://sqs.test/0/q"}`)
+		if r.Header.Get("X-Amz-Target") == targetPrefix+"ReceiveMessage" {
+			response.after = time.Second // the consumers poll an empty queue for minutes
+		}
+		return response
+	}
 	run, err := Start(Options{Env: func(int) Env { return m }, Hosts: 1, Endpoint: "sqs.test", Recorder: history,
 		Plan: plan, Application: func(func(net.Conn)) (string, error) { return "10.0.0.9:80", nil }})
 	require.NoError(t, err)

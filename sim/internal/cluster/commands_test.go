@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,7 +34,7 @@ var untyped = map[string]string{
 // TestEveryCommandHasACaller compares the program's table of commands with what simulated operators type. Each such
 // command must be in the table of their mistakes too, unless it only looks, or runs on the host that it changes.
 func TestEveryCommandHasACaller(t *testing.T) {
-	var callers string
+	var lines []string
 	for _, pattern := range []string{"../*/*.go", "../workloads/*/*.go", "../../workload/*.go"} {
 		names, err := filepath.Glob(pattern)
 		require.NoError(t, err)
@@ -41,7 +42,7 @@ func TestEveryCommandHasACaller(t *testing.T) {
 			if !strings.HasSuffix(name, "_test.go") {
 				text, err := os.ReadFile(name)
 				require.NoError(t, err)
-				callers += string(text)
+				lines = append(lines, strings.Split(string(text), "\n")...)
 			}
 		}
 	}
@@ -60,8 +61,11 @@ func TestEveryCommandHasACaller(t *testing.T) {
 			continue
 		}
 		quoted := `"` + strings.ReplaceAll(command, " ", `", "`) + `"`
-		require.True(t, regexp.MustCompile(`([{(]|"chasqui", |\w, |}, )`+quoted).MatchString(callers),
-			"%q needs either a simulated caller or a reason", command)
+		call := regexp.MustCompile(`([{(]|"chasqui", |\w, |}, )` + quoted)
+		isCalled := slices.ContainsFunc(lines, func(line string) bool {
+			return strings.Contains(line, quoted) && call.MatchString(line) // the expression alone takes seconds
+		})
+		require.True(t, isCalled, "%q needs either a simulated caller or a reason", command)
 		looks := command == "msg peek" || command == "msg trace" || command == "export" || command == "host may-stop"
 		require.True(t, listed || looks || command == "repair", "%q is not in the table of mistakes.go", command)
 	}
