@@ -56,7 +56,7 @@ var ways = []struct {
 func TestARestoredInstallationAnswersLikeTheOriginal(t *testing.T) {
 	draws := 3 * len(ways)
 	if testing.Short() {
-		draws = 1
+		draws = 2
 	}
 	for seed := range draws {
 		way := ways[seed%len(ways)]
