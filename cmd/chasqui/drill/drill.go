@@ -71,33 +71,6 @@ const (
 	SmallJournal   = " --segment-bytes 4194304"
 )
 
-type smallDisk struct {
-	node.Disk
-	free *atomic.Int64
-}
-
-func (s smallDisk) Free() (int64, error) { return s.free.Load(), nil }
-
-// unsyncedDisk leaves out fsync, which takes real time and much of a drill's CPU time. No drill loses power.
-type unsyncedDisk struct{ node.Disk }
-
-func (u unsyncedDisk) Create(name string) (node.File, error) { return unsynced(u.Disk.Create(name)) }
-
-func (u unsyncedDisk) Open(name string) (node.File, error) { return unsynced(u.Disk.Open(name)) }
-
-func (unsyncedDisk) SyncDir(string) error { return nil }
-
-type unsyncedFile struct{ node.File }
-
-func (unsyncedFile) Sync() error { return nil }
-
-func unsynced(file node.File, err error) (node.File, error) {
-	if err != nil {
-		return nil, err
-	}
-	return unsyncedFile{file}, nil
-}
-
 // SkipLong leaves a drill out of -short.
 func SkipLong(t *testing.T) {
 	t.Helper()
@@ -157,7 +130,7 @@ func (d *Drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 		host.BootID = bootID
 		host.Problems = health.NewList(func() time.Time { return time.Now().Add(time.Duration(d.Ahead.Load())) })
 		if host.Disk != nil {
-			host.Disk = unsyncedDisk{host.Disk}
+			host.Disk = cachedDisk{host.Disk}
 		}
 		if host.Disk != nil && d.Free.Load() != 0 {
 			host.Disk = smallDisk{host.Disk, &d.Free}
