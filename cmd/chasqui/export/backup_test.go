@@ -57,11 +57,11 @@ func startEmpty(d *drill.Drill, flags string) {
 }
 
 func TestAQueueOfABackupIsSentToAnotherCluster(t *testing.T) {
-	const messages, groups = 6000, 7
+	const messages, groups = 2000, 7
 	payment := func(i int) types.SendMessageBatchRequestEntry {
 		return types.SendMessageBatchRequestEntry{
 			Id:                     aws.String(fmt.Sprint(i)),
-			MessageBody:            aws.String(fmt.Sprintf("%d \"<ü>\"\r\n%s", i, strings.Repeat("compressed ", 100))),
+			MessageBody:            aws.String(fmt.Sprintf("%d \"<ü>\"\r\n%s", i, strings.Repeat("compressed ", 300))),
 			MessageGroupId:         aws.String(fmt.Sprint("customer-", i%groups)),
 			MessageDeduplicationId: aws.String(fmt.Sprint(i)),
 			MessageAttributes: map[string]types.MessageAttributeValue{

@@ -192,13 +192,14 @@ func TestAScheduleSendsAMessageForEachOfItsTimes(t *testing.T) {
 }
 
 func TestDelayedMessagesOnDiskAreDueAndExpireOnTime(t *testing.T) {
-	const messages = 20_000 // more than the 16 MiB that a host keeps in memory
+	const messages, bodyBytes = 2000, 10_000 // more than the 16 MiB that a host keeps in memory
 	run(t, "--test-control", func(s server) {
 		s.Run("queue create later -a ChasquiMaximumDelay=30d -a MessageRetentionPeriod=4d")
 		batch := &sqs.SendMessageBatchInput{QueueUrl: drill.URL("later")}
 		for i := range 10 {
 			batch.Entries = append(batch.Entries, types.SendMessageBatchRequestEntry{
-				Id: new(fmt.Sprint(i)), MessageBody: new(strings.Repeat("x", 1000)), DelaySeconds: 10 * 24 * 3600,
+				Id: new(fmt.Sprint(i)), MessageBody: new(strings.Repeat("x", bodyBytes)),
+				DelaySeconds: 10 * 24 * 3600,
 			})
 		}
 		for range messages / 10 {
@@ -206,6 +207,7 @@ func TestDelayedMessagesOnDiskAreDueAndExpireOnTime(t *testing.T) {
 			require.NoError(s, err)
 		}
 		time.Sleep(time.Minute)
+		s.EachFile("dev/backend-1/snapshots/*/*.runs", func(string) error { return nil }) // some must be on disk
 		s.advance("13d")
 		require.Equal(s, messages, s.visible("later"))
 		require.Len(s, s.receive("later", 0), 1)
