@@ -47,7 +47,7 @@ func TestCommandsInDocumentsAreThere(t *testing.T) {
 					args[i] = strings.NewReplacer(`'`, "", `"`, "").Replace(args[i])
 				}
 				// Files and contexts that a reader has are not here.
-				_, err := drill.ParseQuickly(t, args...)
+				_, err := drill.Parse(t, args...)
 				if !errors.Is(err, fs.ErrNotExist) && cli.ExitCode(err, 0) != cli.ExitNotFound {
 					assert.NoError(t, err, "%s: %s", name, strings.TrimSpace(line))
 				}

@@ -117,7 +117,7 @@ func TestCommandLinesThatCannotBe(t *testing.T) {
 		{[]string{"status", "--output=xml"}, "output"},
 		{[]string{"fly"}, "fly"},
 	} {
-		_, err := drill.ParseQuickly(t, c.args...)
+		_, err := drill.Parse(t, c.args...)
 		require.ErrorContains(t, err, c.says, "%q", c.args)
 	}
 }
@@ -210,7 +210,9 @@ func TestHelpShowsTheCommandsOwnFlags(t *testing.T) {
 	help := func(line string) string {
 		var out bytes.Buffer
 		require.PanicsWithValue(t, "exit 0", func() {
-			_ = app.Run(strings.Fields(line), &out, io.Discard, func(code int) { panic(fmt.Sprint("exit ", code)) })
+			args := strings.Fields(line)
+			exit := func(code int) { panic(fmt.Sprint("exit ", code)) }
+			_ = app.Run(args, &out, io.Discard, exit, drill.OnlyCommandOf(args))
 		}, line)
 		return out.String()
 	}
@@ -261,11 +263,11 @@ func TestCommandsThatRemoveSomethingAcceptYes(t *testing.T) {
 		"user delete ann", "role revoke shop", "host remove h", "context delete shop", "dlq cancel q", "test reset",
 	} {
 		for _, yes := range []string{" --yes", " -y"} {
-			_, err := drill.ParseQuickly(t, strings.Fields(command+yes)...)
+			_, err := drill.Parse(t, strings.Fields(command+yes)...)
 			require.NoError(t, err, command+yes)
 		}
 	}
-	_, err := drill.ParseQuickly(t, "queue", "show", "q", "--yes")
+	_, err := drill.Parse(t, "queue", "show", "q", "--yes")
 	require.ErrorContains(t, err, "unknown flag --yes")
 }
 

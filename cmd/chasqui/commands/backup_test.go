@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/backup"
-	"chasqui/cmd/chasqui/app"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/frontend/encryption"
@@ -112,72 +111,73 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 }
 
 func TestABackupIsCheckedWithoutACluster(t *testing.T) {
-	command := drill.DevOf(t, "--push-allow=127.0.0.1/32")
-	s := drill.StartSystem(t, command.Listen, command.RunUntil)
-	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
-	server := "http://" + drill.FreeAddress(t)
-	for _, line := range []string{
-		"queue create orders -a KmsMasterKeyId=alias/orders", "msg send orders --lines << a b c", "topic create news",
-		"topic subscribe news orders", "queue create alarms -a ChasquiPushUrl=" + server + "/hidden",
-	} {
-		require.NotContains(t, drill.RunCommand(t, line), "error")
-	}
-	folder := filepath.Join(t.TempDir(), "monday")
-	require.Contains(t, drill.RunCommand(t, "backup "+folder+" --data "+command.Data), "3 messages")
-	s.Stop()
-	t.Setenv("CHASQUI_ENDPOINT", "")
-	t.Setenv("CHASQUI_CONTEXTS", t.TempDir())
-	check := func(code int, more ...string) string {
-		t.Helper()
-		var said strings.Builder
-		err := app.Run(append([]string{"restore", folder, "--check"}, more...), &said, &said, nil)
-		if code == 0 {
-			require.NoError(t, err, said.String())
-			return said.String()
+	drill.Run(t, "", func(d *drill.Drill) {
+		s := d.StartDev("--slots 2 --push-allow 127.0.0.1/32")
+		d.Setenv("CHASQUI_ENDPOINT", drill.Endpoint)
+		const server = "http://127.0.0.1:8080"
+		for _, line := range []string{
+			"queue create orders -a KmsMasterKeyId=alias/orders", "msg send orders --lines << a b c", "topic create news",
+			"topic subscribe news orders", "queue create alarms -a ChasquiPushUrl=" + server + "/hidden",
+		} {
+			require.NotContains(d, d.Transcript(line), "error")
 		}
-		require.Error(t, err, said.String())
-		require.Equal(t, code, cli.ExitCode(err, cli.ExitFailed), "%v", err)
-		return said.String() + err.Error()
-	}
-	signed := "--signed-with=" + filepath.Join(command.Data, identity.KeyringName)
+		folder := filepath.Join(d.TempDir(), "monday")
+		require.Contains(d, d.Transcript("backup "+folder+" --data "+drill.DevData), "3 messages")
+		s.Stop()
+		d.Setenv("CHASQUI_ENDPOINT", "")
+		d.Setenv("CHASQUI_CONTEXTS", d.TempDir())
+		check := func(code int, more ...string) string {
+			d.Helper()
+			var said strings.Builder
+			err := d.Execute(d.Context(), "restore "+folder+" --check "+strings.Join(more, " "), &said, &said)
+			if code == 0 {
+				require.NoError(d, err, said.String())
+				return said.String()
+			}
+			require.Error(d, err, said.String())
+			require.Equal(d, code, cli.ExitCode(err, cli.ExitFailed), "%v", err)
+			return said.String() + err.Error()
+		}
+		signed := "--signed-with=" + filepath.Join(drill.DevData, identity.KeyringName)
 
-	said := check(0)
-	for _, want := range []string{
-		"3 messages, 2 queues, 1 topic, 1 subscription", "not verified", "the keyring that was in use",
-		"--kms alias/orders=", "--push-allow for " + server + "\n", "fully restorable",
-		"the versions of alias/orders that were in use at the time of the backup",
-	} {
-		require.Contains(t, said, want)
-	}
-	var found struct {
-		backup.Summary
-		Signed, Authentic, Restorable bool
-	}
-	require.NoError(t, json.Unmarshal([]byte(check(0, signed, "--take-over", "-o", "json")), &found))
-	require.Equal(t, backup.Summary{Queues: 2, Topics: 1, Subscriptions: 1, Messages: 3, Keyring: true,
-		KMS: []string{"alias/orders"}, Issuers: []string{}, Servers: []string{server}, Failures: []backup.Failure{}},
-		found.Summary)
-	require.True(t, found.Signed && found.Authentic && found.Restorable)
+		said := check(0)
+		for _, want := range []string{
+			"3 messages, 2 queues, 1 topic, 1 subscription", "not verified", "the keyring that was in use",
+			"--kms alias/orders=", "--push-allow for " + server + "\n", "fully restorable",
+			"the versions of alias/orders that were in use at the time of the backup",
+		} {
+			require.Contains(d, said, want)
+		}
+		var found struct {
+			backup.Summary
+			Signed, Authentic, Restorable bool
+		}
+		require.NoError(d, json.Unmarshal([]byte(check(0, signed, "--take-over", "-o", "json")), &found))
+		require.Equal(d, backup.Summary{Queues: 2, Topics: 1, Subscriptions: 1, Messages: 3, Keyring: true,
+			KMS: []string{"alias/orders"}, Issuers: []string{}, Servers: []string{server}, Failures: []backup.Failure{}},
+			found.Summary)
+		require.True(d, found.Signed && found.Authentic && found.Restorable)
 
-	host := nodetest.RealHost(t)
-	foreign, err := encryption.NewKeyring(host.Random)
-	require.NoError(t, err)
-	elsewhere := t.TempDir()
-	require.NoError(t, foreign.Save(nodetest.RealHostIn(t, "elsewhere", elsewhere).Disk, identity.KeyringName))
-	require.Contains(t, check(cli.ExitFailed, "--signed-with="+filepath.Join(elsewhere, identity.KeyringName)),
-		"signature does not match")
-	require.Contains(t, drill.RunCommand(t, "restore "+folder+" --signed-with=keyring"), "--signed-with needs --check")
+		host := nodetest.RealHost(d.T)
+		foreign, err := encryption.NewKeyring(host.Random)
+		require.NoError(d, err)
+		elsewhere := d.TempDir()
+		require.NoError(d, foreign.Save(nodetest.RealHostIn(d.T, "elsewhere", elsewhere).Disk, identity.KeyringName))
+		require.Contains(d, check(cli.ExitFailed, "--signed-with="+filepath.Join(elsewhere, identity.KeyringName)),
+			"signature does not match")
+		require.Contains(d, d.Transcript("restore "+folder+" --signed-with=keyring"), "--signed-with needs --check")
 
-	slots, err := filepath.Glob(filepath.Join(folder, "*-slot-*"))
-	require.NoError(t, err)
-	for _, file := range slots {
-		require.NoError(t, os.WriteFile(file, []byte("x"), 0o600))
-	}
-	said = check(cli.ExitIncomplete, signed)
-	require.Contains(t, said, "only partly restorable")
-	require.Regexp(t, "/orders: read .*-slot-.*damaged", said)
-	require.NoError(t, os.Remove(filepath.Join(folder, "manifest.json")))
-	require.Contains(t, check(cli.ExitFailed), "the backup was interrupted")
+		slots, err := filepath.Glob(filepath.Join(folder, "*-slot-*"))
+		require.NoError(d, err)
+		for _, file := range slots {
+			require.NoError(d, os.WriteFile(file, []byte("x"), 0o600))
+		}
+		said = check(cli.ExitIncomplete, signed)
+		require.Contains(d, said, "only partly restorable")
+		require.Regexp(d, "/orders: read .*-slot-.*damaged", said)
+		require.NoError(d, os.Remove(filepath.Join(folder, "manifest.json")))
+		require.Contains(d, check(cli.ExitFailed), "the backup was interrupted")
+	})
 }
 
 // The queues of a backup may come from shards, and go to several cells, and the other way round.

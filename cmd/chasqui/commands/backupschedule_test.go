@@ -103,7 +103,7 @@ func TestWrongSettingsOfBackupsAreRefused(t *testing.T) {
 		serve + "--backup-to s3://bucket":         "a bucket and a prefix",
 		serve + "--backup-to gs://bucket/b":       "neither a directory",
 	} {
-		_, err := drill.ParseQuickly(t, strings.Split(line, " ")...)
+		_, err := drill.Parse(t, strings.Split(line, " ")...)
 		require.ErrorContains(t, err, want, line)
 	}
 }

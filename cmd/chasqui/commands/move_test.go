@@ -116,7 +116,7 @@ func TestTheEndOfAMove(t *testing.T) {
 	for command, code := range map[string]int{
 		"move end": cli.ExitMisused, "move end missing": cli.ExitNotFound, "move end late": cli.ExitFailed,
 	} {
-		require.Equal(t, code, app.CodeOf(app.Run(strings.Fields(command), io.Discard, io.Discard, nil)), command)
+		require.Equal(t, code, app.CodeOf(drill.RunLine(strings.Fields(command), io.Discard, io.Discard)), command)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestQueuesMoveWhileTheyAreUsed(t *testing.T) {
 	require.Contains(t, started, "queues: 40 created, 3 changed, 1 refused\n")
 	require.Regexp(t, `(?m)^refused +shared .* created, but change queue shared: .*111122223333`, started)
 	require.Contains(t, started, "messages of FIFO queues are fetched only with --fifo: payments.fifo")
-	require.Equal(t, cli.ExitIncomplete, app.CodeOf(app.Run(strings.Fields(start), io.Discard, io.Discard, nil)),
+	require.Equal(t, cli.ExitIncomplete, app.CodeOf(drill.RunLine(strings.Fields(start), io.Discard, io.Discard)),
 		"a repeat")
 	shown := does("queue show orders -c new")
 	for _, line := range []string{"VisibilityTimeout +60", "tag team +blue", "RedrivePolicy .*:orders-dead.*",

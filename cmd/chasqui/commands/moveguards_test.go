@@ -49,7 +49,7 @@ func newTwoServices(t *testing.T, queue, region string, old, here map[string]str
 func (s *twoServices) run(command string) (string, int) {
 	var said bytes.Buffer
 	args := strings.Fields(command + " -c here")
-	err := app.Run(args, &said, &said, nil, drill.OnlyCommandOf(args))
+	err := drill.RunLine(args, &said, &said)
 	if err == nil {
 		return said.String(), 0
 	}

@@ -53,6 +53,9 @@ type amazon struct {
 	noTags  bool         // an emulator, which does not have ListQueueTags
 }
 
+// amazonPageMax is below the 1000 of SQS, so that a test gets several pages from a few queues.
+const amazonPageMax = 50
+
 type amazonQueue struct{ Attributes, Tags map[string]string }
 
 func (a *amazon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -85,7 +88,7 @@ func (a *amazon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		slices.Sort(urls)
 		begin, _ := strconv.Atoi(request.NextToken)
-		end := min(len(urls), begin+request.MaxResults)
+		end := min(len(urls), begin+min(request.MaxResults, amazonPageMax))
 		if answer["QueueUrls"] = urls[begin:end]; end < len(urls) {
 			answer["NextToken"] = strconv.Itoa(end)
 		}
@@ -124,7 +127,7 @@ func (a *amazon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // TestAnExportFromAmazon pages, waits when it is throttled, and names what it leaves out.
 func TestAnExportFromAmazon(t *testing.T) {
-	service := &amazon{plain: 1200, odd: map[string]amazonQueue{
+	service := &amazon{plain: 120, odd: map[string]amazonQueue{
 		"gone": {}, "secret": {},
 		"stack": {
 			Attributes: map[string]string{"KmsMasterKeyId": "alias/stack", "SqsManagedSseEnabled": "false", "NewAttribute": "x",
@@ -139,7 +142,7 @@ func TestAnExportFromAmazon(t *testing.T) {
 	defer server.Close()
 	t.Setenv("AWS_ENDPOINT_URL_SQS", server.URL)
 	var exported, warnings bytes.Buffer
-	err := app.Run([]string{"queue", "export"}, &exported, &warnings, nil)
+	err := drill.RunLine([]string{"queue", "export"}, &exported, &warnings)
 	require.Equal(t, cli.ExitIncomplete, app.CodeOf(err), "%v", err)
 	rest, plain := "", 0
 	for line := range strings.Lines(exported.String()) {

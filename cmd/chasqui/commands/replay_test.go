@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
@@ -275,6 +276,19 @@ func limitDisk(d *drill.Drill, directory string, capacity int64) {
 	})
 }
 
+// deleteMessages receives and deletes a number of messages. It is cheaper than consumeAll, because it prints none.
+func deleteMessages(d *drill.Drill, client *sqs.Client, queue string, count int) {
+	for range count {
+		got, err := client.ReceiveMessage(d.Context(),
+			&sqs.ReceiveMessageInput{QueueUrl: drill.URL(queue), WaitTimeSeconds: 2})
+		require.NoError(d, err)
+		require.Len(d, got.Messages, 1)
+		_, err = client.DeleteMessage(d.Context(),
+			&sqs.DeleteMessageInput{QueueUrl: drill.URL(queue), ReceiptHandle: got.Messages[0].ReceiptHandle})
+		require.NoError(d, err)
+	}
+}
+
 func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		const diskBytes, bodyBytes, perRound = 80 << 20, 256 << 10, 12
@@ -282,6 +296,7 @@ func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 		limitDisk(d, "data", diskBytes)
 		d.AloneWithBackups("data", "")
 		d.Run("queue create q -a ChasquiKeepDeleted=3d")
+		client := d.Client(drill.KeyIn(d.Run("context env")))
 		noise := make([]byte, base32.StdEncoding.DecodedLen(bodyBytes))
 		for round := range rounds {
 			var lines strings.Builder
@@ -292,7 +307,7 @@ func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 			}
 			d.Write("lines", lines.String())
 			d.Run("msg send q --lines < lines")
-			require.Len(d, consumeAll(d, "q"), perRound)
+			deleteMessages(d, client, "q", perRound)
 			time.Sleep(2 * drill.Step)
 			if round == rounds/8 {
 				require.NotContains(d, d.Run("status"), "kept-erased")

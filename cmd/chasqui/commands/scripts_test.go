@@ -156,19 +156,19 @@ func TestADelayThatTheQueueDoesNotPermitIsMisuse(t *testing.T) {
 	defer drill.StartSystem(t, command.Listen, command.RunUntil).Stop()
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
 	require.NotContains(t, drill.RunCommand(t, "queue create orders"), "error")
-	err := app.Run(strings.Fields("msg send orders later --delay 1h"), io.Discard, io.Discard, nil)
+	err := drill.RunLine(strings.Fields("msg send orders later --delay 1h"), io.Discard, io.Discard)
 	require.ErrorContains(t, err, "A longer delay needs the queue's ChasquiMaximumDelay")
 	require.Equal(t, cli.ExitMisused, app.CodeOf(err))
 }
 
 func TestWithoutAServiceErrorsSayWhatToDo(t *testing.T) {
 	nobody := drill.FreeAddress(t)
-	require.EqualError(t, app.Run([]string{"queue", "ls", "--endpoint=http://" + nobody}, &bytes.Buffer{},
-		&bytes.Buffer{}, nil),
+	require.EqualError(t, drill.RunLine([]string{"queue", "ls", "--endpoint=http://" + nobody}, &bytes.Buffer{},
+		&bytes.Buffer{}),
 		fmt.Sprintf("no service is listening at http://%s: start one with \"chasqui dev\", "+
 			"or specify another with --endpoint", nobody))
-	require.ErrorContains(t, app.Run([]string{"queue", "restore", "q", "--data=" + t.TempDir()}, &bytes.Buffer{},
-		&bytes.Buffer{}, nil),
+	require.ErrorContains(t, drill.RunLine([]string{"queue", "restore", "q", "--data=" + t.TempDir()}, &bytes.Buffer{},
+		&bytes.Buffer{}),
 		"contains no cluster: pass --data with the data directory of")
 }
 

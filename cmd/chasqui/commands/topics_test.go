@@ -18,8 +18,8 @@ import (
 func TestTopics(t *testing.T) {
 	withScripts(t, func(d scriptedDrill) {
 		d.play("topics.txt")
-		for _, topic := range []string{"payments.fifo", "returns"} { // a FIFO topic and a standard one
-			d.Transcript("topic publish " + topic + " hello" + map[bool]string{true: " --group g --dedup-id d"}[topic == "payments.fifo"])
+		for topic, flags := range map[string]string{"payments.fifo": " --group g --dedup-id d", "returns": ""} {
+			d.Transcript("topic publish " + topic + " hello" + flags)
 			require.Eventually(d, func() bool {
 				return regexp.MustCompile(topic + ` +([1-9]|0\.[1-9])`).MatchString(
 					d.Transcript("topic ls --counts --data=" + drill.DevData),

@@ -85,8 +85,8 @@ func TestADataFolderThatIsRefusedStaysAsItWas(t *testing.T) {
 				require.NoError(t, c.prepare(disk))
 			}
 			before := contents(t, data)
-			err := app.Run(strings.Fields("backend --id=backend-1 --plain-cluster --listen=127.0.0.1:0 "+
-				"--metadata=127.0.0.1:1 --data="+data+c.flags), io.Discard, io.Discard, nil)
+			err := drill.RunLine(strings.Fields("backend --id=backend-1 --plain-cluster --listen=127.0.0.1:0 "+
+				"--metadata=127.0.0.1:1 --data="+data+c.flags), io.Discard, io.Discard)
 			require.ErrorContains(t, err, c.says)
 			require.Equal(t, c.code, app.CodeOf(err), err)
 			require.Equal(t, before, contents(t, data))
@@ -105,7 +105,7 @@ func TestUpAndDevLeaveTheFolderOfALaterVersionAsItWas(t *testing.T) {
 		require.NoError(t, identity.WriteFile(disk, "backend-1/level", []byte("99\n")))
 		before := contents(t, data)
 		line := []string{command, "--data=" + data, "--listen=" + drill.FreeAddress(t), "--admin=127.0.0.1:0"}
-		err := app.Run(line, io.Discard, io.Discard, nil)
+		err := drill.RunLine(line, io.Discard, io.Discard)
 		require.ErrorContains(t, err, "start a newer version")
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err))
 		require.Equal(t, before, contents(t, data))

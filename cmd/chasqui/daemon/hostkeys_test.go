@@ -28,9 +28,9 @@ func newKey(t *testing.T, id, role, address string) (file, line string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), id)
 	var out bytes.Buffer
-	require.NoError(t, app.Run([]string{"host", "key", file, id, role, address}, &out, io.Discard, nil))
+	require.NoError(t, drill.RunLine([]string{"host", "key", file, id, role, address}, &out, io.Discard))
 	var again bytes.Buffer
-	require.NoError(t, app.Run([]string{"host", "key", file, id, role, address}, &again, io.Discard, nil))
+	require.NoError(t, drill.RunLine([]string{"host", "key", file, id, role, address}, &again, io.Discard))
 	require.Equal(t, out.String(), again.String(), "a key is made once")
 	return file, out.String()
 }
@@ -39,8 +39,8 @@ func newKey(t *testing.T, id, role, address string) (file, line string) {
 func TestTheWayToACluster(t *testing.T) {
 	pins := filepath.Join(t.TempDir(), "pins")
 	start := func(args ...string) error {
-		err := app.Run(append([]string{"frontend", "--id=f-1", "--metadata=127.0.0.1:1", "--control=127.0.0.1:7"}, args...),
-			io.Discard, io.Discard, nil)
+		frontend := []string{"frontend", "--id=f-1", "--metadata=127.0.0.1:1", "--control=127.0.0.1:7"}
+		err := drill.RunLine(append(frontend, args...), io.Discard, io.Discard)
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err), "another start does not help: %v", err)
 		return err
 	}
@@ -63,11 +63,11 @@ func TestTheWayToACluster(t *testing.T) {
 		"its key is accepted")
 
 	missing := filepath.Join(t.TempDir(), "key")
-	err = app.Run([]string{"status", "--metadata=127.0.0.1:1", "--data=" + t.TempDir()}, io.Discard, io.Discard, nil)
+	err = drill.RunLine([]string{"status", "--metadata=127.0.0.1:1", "--data=" + t.TempDir()}, io.Discard, io.Discard)
 	require.ErrorContains(t, err, "--pins")
 	require.Equal(t, cli.ExitFailed, app.CodeOf(err), "it is no server")
-	err = app.Run([]string{"status", "--metadata=127.0.0.1:1", "--pins=" + pins, "--host-key=" + missing}, io.Discard,
-		io.Discard, nil)
+	err = drill.RunLine([]string{"status", "--metadata=127.0.0.1:1", "--pins=" + pins, "--host-key=" + missing},
+		io.Discard, io.Discard)
 	require.ErrorContains(t, err, `create a key with "chasqui host key", or ask another operator for a token`)
 	require.NoFileExists(t, missing)
 }
@@ -121,7 +121,7 @@ func TestHostsJoinAndAreLockedOut(t *testing.T) {
 		"--expect-backends=1", "--replicas=1", "--slots=1", "--authority=shop="+in("authority"))
 	say := func(command ...string) (string, error) {
 		var out bytes.Buffer
-		err := app.Run(command, &out, io.Discard, nil)
+		err := drill.RunLine(command, &out, io.Discard)
 		return strings.TrimSpace(out.String()), err
 	}
 	must := func(command ...string) string {

@@ -23,7 +23,7 @@ func TestIssuersThatCannotBe(t *testing.T) {
 			"--login-operators=admins"}},
 		{"must not be empty", []string{"--issuer-audience="}},
 	} {
-		_, err := drill.ParseQuickly(t, append([]string{"up"}, c.args...)...)
+		_, err := drill.Parse(t, append([]string{"up"}, c.args...)...)
 		require.ErrorContains(t, err, c.reason)
 	}
 }

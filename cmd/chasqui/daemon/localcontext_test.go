@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/cmd/chasqui/app"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/node/nodetest"
@@ -115,7 +114,7 @@ func TestAFailedCommandNamesTheServerThatRuns(t *testing.T) {
 	notes := func(flags ...string) string {
 		var stderr strings.Builder
 		args := append([]string{"queue", "create", "orders", "--contexts", g.Contexts}, flags...)
-		require.ErrorContains(t, app.Run(args, io.Discard, &stderr, func(int) {}), "there is no access key")
+		require.ErrorContains(t, drill.RunLine(args, io.Discard, &stderr), "there is no access key")
 		return stderr.String()
 	}
 	first, second := listen("local"), listen("local-2")

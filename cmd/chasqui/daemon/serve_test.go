@@ -198,7 +198,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	r, _ = drill.RunStatus(t, "--data", s.data(a))
 	require.Contains(t, r.Placement, d+" is drained and safe to stop", "its backend role too")
 	s.on(a, "host undrain "+d)
-	err = app.Run([]string{"host", "remove", a, "--data", s.data(a)}, io.Discard, io.Discard, nil)
+	err = drill.RunLine([]string{"host", "remove", a, "--data", s.data(a)}, io.Discard, io.Discard)
 	require.ErrorContains(t, err, "is a metadata host, and only 2 others are responding: first add another metadata host")
 
 	// One of the first three loses its disk.
@@ -212,7 +212,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	s.kill(c)
 	require.NoError(t, os.RemoveAll(s.data(c)))
 	s.on(a, "host revoke "+c)
-	err = app.Run([]string{"host", "revoke", b, "--data", s.data(a)}, io.Discard, io.Discard, nil)
+	err = drill.RunLine([]string{"host", "revoke", b, "--data", s.data(a)}, io.Discard, io.Discard)
 	require.ErrorContains(t, err, "of the metadata hosts would then be locked out")
 	s.start(c, "--join="+s.on(a, "host invite "+c+" --role all"))
 	s.await(c)
@@ -300,8 +300,8 @@ func TestACellOfMachinesIsAdded(t *testing.T) {
 
 func TestServeSaysWhatIsMissing(t *testing.T) {
 	serve := func(args ...string) error {
-		err := app.Run(append([]string{"serve", "--data=" + t.TempDir(), "--cluster=" + drill.FreeAddress(t)}, args...),
-			io.Discard, io.Discard, nil)
+		err := drill.RunLine(append([]string{"serve", "--data=" + t.TempDir(), "--cluster=" + drill.FreeAddress(t)}, args...),
+			io.Discard, io.Discard)
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err), "another start does not help: %v", err)
 		return err
 	}

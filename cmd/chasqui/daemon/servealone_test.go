@@ -271,7 +271,7 @@ func TestOneMachineRefusesContradictorySettings(t *testing.T) {
 		"--alone --listen 127.0.0.1:99999":   "the port must be between 1 and 65535",
 	} {
 		data := t.TempDir()
-		err := app.Run(append([]string{"serve", "--data", data}, strings.Fields(flags)...), io.Discard, io.Discard, nil)
+		err := drill.RunLine(append([]string{"serve", "--data", data}, strings.Fields(flags)...), io.Discard, io.Discard)
 		require.ErrorContains(t, err, cause, flags)
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err), flags)
 		files, err := os.ReadDir(data)

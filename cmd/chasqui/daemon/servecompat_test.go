@@ -150,7 +150,7 @@ func TestCompatChangesNothingIfItsConfigurationIsWrong(t *testing.T) {
 		t.TempDir():                                         "it is a directory",
 	} {
 		args := []string{"serve", "--alone", "--compat", "--data", data, "--java-option=-Dconfig.file=" + file}
-		err := app.Run(args, io.Discard, io.Discard, nil)
+		err := drill.RunLine(args, io.Discard, io.Discard)
 		require.ErrorContains(t, err, says)
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err))
 		require.NoDirExists(t, data)

@@ -178,21 +178,21 @@ func TestAKeyringInANewDirectoryPostponesTheDeclaredQueues(t *testing.T) {
 func TestServeChangesNothingIfItsDeclarationIsWrong(t *testing.T) {
 	file, data := drill.WriteConfig(t, "queues:\n  jobs:\n    delay: soon\n"), filepath.Join(t.TempDir(), "data")
 	for _, flag := range []string{"--queues", "--config"} {
-		err := app.Run([]string{"serve", "--alone", "--data", data, flag, file}, io.Discard, io.Discard, nil)
+		err := drill.RunLine([]string{"serve", "--alone", "--data", data, flag, file}, io.Discard, io.Discard)
 		require.ErrorContains(t, err, file)
 		require.ErrorContains(t, err, "line 3: queues: jobs: delay")
 		require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err))
 		require.NoDirExists(t, data)
 	}
 	config := drill.WriteConfig(t, "serve: {alone: true, data: d, queues: "+file+"}")
-	require.ErrorContains(t, app.Run([]string{"config", "check", config}, io.Discard, io.Discard, nil), "line 3")
+	require.ErrorContains(t, drill.RunLine([]string{"config", "check", config}, io.Discard, io.Discard), "line 3")
 }
 
 func TestASingleRoleWarnsOfDeclaredQueues(t *testing.T) {
 	t.Setenv("CHASQUI_QUEUES", "queues.yaml")
 	var warnings bytes.Buffer
-	require.Error(t, app.Run([]string{"frontend", "--config", drill.WriteConfig(t, declaredJobs)},
-		io.Discard, &warnings, nil))
+	require.Error(t, drill.RunLine([]string{"frontend", "--config", drill.WriteConfig(t, declaredJobs)},
+		io.Discard, &warnings))
 	for _, source := range []string{"CHASQUI_QUEUES", "line 2 of", "line 4 of"} {
 		require.Contains(t, warnings.String(), "chasqui frontend does not create the queues and topics in "+source)
 	}

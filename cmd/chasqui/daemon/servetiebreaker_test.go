@@ -36,9 +36,9 @@ func requireRefusedStart(t *testing.T, data, flags, cause string) {
 		return times
 	}
 	before := changed()
-	err := app.Run(append([]string{"serve", "--data=" + data, "--cluster=" + drill.FreeAddress(t)},
+	err := drill.RunLine(append([]string{"serve", "--data=" + data, "--cluster=" + drill.FreeAddress(t)},
 		strings.Fields(flags)...),
-		io.Discard, io.Discard, nil)
+		io.Discard, io.Discard)
 	require.ErrorContains(t, err, cause)
 	require.Equal(t, cli.ExitMisconfigured, app.CodeOf(err), err)
 	require.Equal(t, before, changed(), cause)

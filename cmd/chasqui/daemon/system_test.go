@@ -15,7 +15,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/cmd/chasqui/app"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/drill"
 	"chasqui/node"
@@ -150,7 +149,7 @@ func kill(t *testing.T, data, id string) {
 
 func TestAStatusOfNothingMakesNoFolder(t *testing.T) {
 	missing := t.TempDir() + "/missing"
-	require.ErrorContains(t, app.Run([]string{"status", "--data", missing + "/below"}, io.Discard, io.Discard, nil),
+	require.ErrorContains(t, drill.RunLine([]string{"status", "--data", missing + "/below"}, io.Discard, io.Discard),
 		"there is no directory "+missing)
 	_, err := os.Stat(missing)
 	require.ErrorIs(t, err, fs.ErrNotExist)

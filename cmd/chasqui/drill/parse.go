@@ -28,14 +28,13 @@ func OnlyCommandOf(args []string) kong.Option {
 	return onecommand.Named[app.CommandLine](args...)
 }
 
-// Parse reads a command line as app.Run does, without carrying it out.
-func Parse(t *testing.T, args ...string) (*app.CommandLine, error) {
-	t.Helper()
-	return ParseWith(t, args)
+// RunLine is app.Run for a test that does not depend on the other commands, and asks for no help.
+func RunLine(args []string, stdout, stderr io.Writer) error {
+	return app.Run(args, stdout, stderr, nil, OnlyCommandOf(args))
 }
 
-// ParseQuickly is Parse for a test that does not depend on the other commands.
-func ParseQuickly(t *testing.T, args ...string) (*app.CommandLine, error) {
+// Parse reads a command line as app.Run does, without carrying it out.
+func Parse(t *testing.T, args ...string) (*app.CommandLine, error) {
 	t.Helper()
 	return ParseWith(t, args, OnlyCommandOf(args))
 }

@@ -23,7 +23,8 @@ func Refused(t *testing.T, args ...string) error {
 	}
 	ended := make(chan error, 1)
 	go func() {
-		ended <- app.Run(args, io.Discard, io.Discard, func(code int) { t.Errorf("exit with code %d", code) })
+		exit := func(code int) { t.Errorf("exit with code %d", code) }
+		ended <- app.Run(args, io.Discard, io.Discard, exit, OnlyCommandOf(args))
 	}()
 	select {
 	case err := <-ended:

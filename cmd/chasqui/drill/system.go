@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/sdk"
-	"chasqui/cmd/chasqui/app"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/daemon"
 	"chasqui/cmd/chasqui/status"
@@ -174,7 +173,7 @@ func RunStatus(t *testing.T, args ...string) (status.Report, int) {
 	t.Helper()
 	var out bytes.Buffer
 	args = append([]string{"status", "-o", "json"}, args...)
-	err := app.Run(args, &out, io.Discard, nil, OnlyCommandOf(args))
+	err := RunLine(args, &out, io.Discard)
 	code := 0
 	if err != nil {
 		var exit cli.Reported
@@ -199,7 +198,7 @@ func RequireHealthy(t *testing.T, data string) {
 // DevOf returns a "dev" command with a data folder and an address of its own, as its command line makes it.
 func DevOf(t *testing.T, args ...string) *daemon.DevCommand {
 	t.Helper()
-	line, err := ParseQuickly(t, append([]string{"dev", "--data=" + t.TempDir(), "--listen=" + FreeAddress(t),
+	line, err := Parse(t, append([]string{"dev", "--data=" + t.TempDir(), "--listen=" + FreeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
 	require.NoError(t, err)
 	return &line.Dev
@@ -208,7 +207,7 @@ func DevOf(t *testing.T, args ...string) *daemon.DevCommand {
 // UpOf is DevOf for "up".
 func UpOf(t *testing.T, args ...string) *daemon.UpCommand {
 	t.Helper()
-	line, err := ParseQuickly(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + FreeAddress(t),
+	line, err := Parse(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + FreeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, panics.CheckFolder(filepath.Join(line.Up.Data, "logs"))) })

@@ -71,8 +71,8 @@ func TestAServerPrintsItsEndpointAsJSON(t *testing.T) {
 }
 
 func TestFlagsThatContradictEachOtherAreRejected(t *testing.T) {
-	_, err := drill.ParseQuickly(t, "dev", "--temporary", "--data", t.TempDir())
+	_, err := drill.Parse(t, "dev", "--temporary", "--data", t.TempDir())
 	require.ErrorContains(t, err, "--temporary cannot be used with --data")
-	_, err = drill.ParseQuickly(t, "dev", "--json", "--", "true")
+	_, err = drill.Parse(t, "dev", "--json", "--", "true")
 	require.ErrorContains(t, err, "--json is for a server without a test command")
 }
