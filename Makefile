@@ -24,7 +24,7 @@ build:
 run: build
 	bin/chasqui dev
 
-## run the fast tests, in less than a minute
+## test the packages with uncommitted changes, the state machines and the API, in about a minute
 quick:
 	@.ci/test quick
 
@@ -34,7 +34,7 @@ quick:
 test: build
 	@TIMEOUT=$(TIMEOUT) .ci/test
 
-## check formatting, line lengths and comments, and run go vet, staticcheck and actionlint
+## check formatting, line lengths, comments and compile times; run go vet, staticcheck and actionlint
 lint:
 	@.ci/lint
 
