@@ -216,6 +216,6 @@
 //
 // Commands, results and other exported types must not have a method that takes a message or a partition, not even an
 // unexported one. The compiler would follow it to the generic sets of a partition, and compile these again in each
-// package that uses the type. Make it a method of the message instead. TestGenericCodeIsCompiledInFewPackages in
-// cmd/chasqui/app checks this.
+// package that uses the type. Make it a method of the message instead. "make lint" checks this, in
+// TestGenericCodeIsCompiledInFewPackages.
 package queue

@@ -1,6 +1,6 @@
-//go:build unix
+//go:build lint
 
-package app
+package chasqui_test
 
 import (
 	"bytes"
@@ -60,7 +60,7 @@ type compiledPackage struct {
 
 func compiledPackages(t *testing.T) (packages []compiledPackage) {
 	listed := goList(t, "-deps", "-export", "-json=ImportPath,Dir,GoFiles,Export",
-		"..", "../../../frontend/services/servicetest")
+		"./cmd/chasqui", "./frontend/services/servicetest")
 	prefix := modulePrefix(t)
 	for decoder := json.NewDecoder(strings.NewReader(listed)); decoder.More(); {
 		var entry struct {
