@@ -93,6 +93,10 @@ var (
 
 func TestLinksResolve(t *testing.T) {
 	tr := readTree(t)
+	anchorsOf := map[string]map[string]bool{}
+	for _, document := range tr.documents {
+		anchorsOf[document] = anchors(read(t, document))
+	}
 	for _, document := range tr.documents {
 		for _, link := range links.FindAllStringSubmatch(read(t, document), -1) {
 			if strings.Contains(link[1], "://") {
@@ -105,7 +109,7 @@ func TestLinksResolve(t *testing.T) {
 			}
 			if !tr.files[target] {
 				t.Errorf("%s links to %s, which does not exist", document, link[1])
-			} else if anchor != "" && !anchors(read(t, target))[anchor] {
+			} else if anchor != "" && !anchorsOf[target][anchor] {
 				t.Errorf("%s links to %s, and there is no such heading", document, link[1])
 			}
 		}

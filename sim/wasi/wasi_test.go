@@ -61,8 +61,9 @@ func build(dir string, args ...string) ([]byte, error) {
 	}
 	output := filepath.Join(dir, "program.wasm")
 	last := len(args) - 1
-	command := exec.Command("go", append(args[:last:last], "-o", output, args[last])...)
-	command.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=-trimpath") // as the product is built
+	command := exec.Command("go", append(args[:last:last], "-trimpath", "-o", output, args[last])...)
+	// With the GOFLAGS of make, the standard library is compiled once for these tests and for the simulated product.
+	command.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	if said, err := command.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%v: %w\n%s", command, err, said)
 	}

@@ -318,6 +318,9 @@ func TestCompletion(t *testing.T) {
 		{"fish", "chasqui completion fish | source", []string{"--no-config", "-i"}},
 	} {
 		t.Run(shell.name, func(t *testing.T) {
+			if testing.Short() && shell.name != "bash" {
+				t.Skip("-short tries only bash")
+			}
 			path, err := exec.LookPath(shell.name)
 			if err != nil {
 				t.Skipf("%s is not installed: its completion is not tried", shell.name)

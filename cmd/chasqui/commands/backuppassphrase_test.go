@@ -89,6 +89,9 @@ func TestThePassphraseAloneRestoresAfterTwoRotations(t *testing.T) {
 		require.NoError(d, err, "the application keeps its access key")
 		require.Len(d, got.Messages, 2)
 		require.ElementsMatch(d, []string{"first", "second"}, []string{*got.Messages[0].Body, *got.Messages[1].Body})
+		if testing.Short() {
+			return
+		}
 
 		d.Run("backup of-the-successor")
 		require.Regexp(d, "signature +valid", d.Run("restore of-the-successor --check --passphrase words"))
@@ -119,6 +122,9 @@ func TestOnlyAReaderOfTheKeyringSetsThePassphrase(t *testing.T) {
 		d.Run("backup backups --keep 2")
 		d.Run("keyring import backups imported --passphrase words")
 		require.Equal(d, d.Read("127.0.0.1/keyring"), d.Read("imported"))
+		if testing.Short() {
+			return
+		}
 
 		d.Run("keyring set-passphrase 127.0.0.3/keyring --passphrase other-words --replace")
 		d.Run("backup backups --keep 2")
@@ -145,7 +151,11 @@ func TestWithoutAPassphraseEachActiveKeyMustBeExported(t *testing.T) {
 		require.True(d, hasFinding(d, keyringNotCopied))
 		d.Run(export)
 		require.False(d, hasFinding(d, keyringNotCopied))
-		for range 2 {
+		rotations := 2
+		if testing.Short() {
+			rotations = 1
+		}
+		for range rotations {
 			rotateKey(d)
 			require.True(d, hasFinding(d, keyringNotCopied))
 			d.Run(export)

@@ -292,7 +292,10 @@ func deleteMessages(d *drill.Drill, client *sqs.Client, queue string, count int)
 func TestTheOldestKeptMessagesMakeWayWhenTheDiskFills(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		const diskBytes, bodyBytes, perRound = 80 << 20, 256 << 10, 12
-		const rounds = 3 * diskBytes / 2 / (perRound * bodyBytes)
+		rounds := 3 * diskBytes / 2 / (perRound * bodyBytes)
+		if testing.Short() { // just enough to fill the share of the kept messages
+			rounds /= 2
+		}
 		limitDisk(d, "data", diskBytes)
 		d.AloneWithBackups("data", "")
 		d.Run("queue create q -a ChasquiKeepDeleted=3d")

@@ -105,7 +105,11 @@ func TestSequenceNumbersContinueAboveThoseOfEveryLostCluster(t *testing.T) {
 		w.exchange()
 		time.Sleep(drill.Step)
 		d.Run("backup second")
-		for _, backup := range []string{"first", "first", "second"} {
+		backups := []string{"first", "first", "second"}
+		if testing.Short() {
+			backups = backups[:1]
+		}
+		for _, backup := range backups {
 			w.grow()
 			emptyMachine(d, "--auth off")
 			d.Run("restore " + backup + " --take-over --early --passphrase words")

@@ -135,7 +135,11 @@ func TestAnOldCopyOfTheFirstMachineNeverServes(t *testing.T) {
 			restore()
 			refuses(d, drill.MachineA, withHosts, "a copy from before the growth")
 		}
-		for _, restore := range []func(){beforeGrowth, withOneNewcomer, beforeVotes} {
+		copies := []func(){beforeGrowth, withOneNewcomer, beforeVotes}
+		if testing.Short() {
+			copies = []func(){beforeVotes}
+		}
+		for _, restore := range copies {
 			restore()
 			time.Sleep(drill.Step)
 			printed, err := d.Fails(alone)
@@ -206,6 +210,9 @@ func TestTheDirectoryOfARemovedMachineSpendsNoToken(t *testing.T) {
 		awaitStatus(d, "1 of 2 new machines have joined")
 		d.Newcomer(drill.MachineC)
 		awaitStatus(d, drill.SurvivesOne)
+		if testing.Short() {
+			return
+		}
 
 		const further = "127.0.0.4"
 		d.Newcomer(further)

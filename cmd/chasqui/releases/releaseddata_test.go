@@ -78,7 +78,13 @@ func TestRecordedDataOfReleasesOpens(t *testing.T) {
 	releases := scenario.Releases()
 	for i, release := range releases {
 		t.Run(release.Name(), func(t *testing.T) {
-			shortened := testing.Short() && i > 0 && i < len(releases)-1
+			open := func(t *testing.T, archive string, steps func(*drill.Drill)) {
+				require.FileExists(t, archive, "docs/releasing.md says how to record it")
+				if testing.Short() && i > 0 && i < len(releases)-1 {
+					t.Skip("-short opens only the data of the oldest and the latest release")
+				}
+				drill.Run(t, "", steps)
+			}
 			workDir := t.TempDir()
 			program := filepath.Join(workDir, "chasqui")
 			build := sync.OnceValue(func() error { return bugs.BuildRelease("../../..", workDir, program, release.Commit) })
@@ -92,10 +98,9 @@ func TestRecordedDataOfReleasesOpens(t *testing.T) {
 						require.NoError(t, build())
 						recordFeatures(t, release, program, directory)
 					}
-					require.FileExists(t, archive, "docs/releasing.md says how to record it")
-					drill.Run(t, "", func(d *drill.Drill) {
+					open(t, archive, func(d *drill.Drill) {
 						client, log := replayFeatures(d, release, name, archive)
-						if !shortened && (name == featuresInJournal || !testing.Short()) {
+						if name == featuresInJournal || !testing.Short() {
 							checkFeatures(d, client, log)
 						}
 					})
@@ -112,11 +117,7 @@ func TestRecordedDataOfReleasesOpens(t *testing.T) {
 						require.NoError(t, build())
 						c.record(t, release, program, archive)
 					}
-					require.FileExists(t, archive, "docs/releasing.md says how to record it")
-					if shortened {
-						t.Skip("-short opens only the data of the oldest and the latest release")
-					}
-					drill.Run(t, "", func(d *drill.Drill) { c.check(d, release, archive) })
+					open(t, archive, func(d *drill.Drill) { c.check(d, release, archive) })
 				})
 			}
 		})

@@ -299,7 +299,8 @@ func TestProjectorModeShowsTheControlsOfTheChosenHost(t *testing.T) {
 
 // A send that was slow because of a fault is shown until the next fault.
 func TestTheSlowestSendStaysVisible(t *testing.T) {
-	shown, err := chromedp.Run(browsertest.Start(t), chromedp.Evaluate[string](`(() => { `+read("run.js")+read("facts.js")+`
+	browser := browsertest.Start(t)
+	shown, err := chromedp.Run(browser, chromedp.Evaluate[string](`(() => { `+read("run.js")+read("facts.js")+`
 		const shown = [];
 		for (const [Kind, seconds] of [['fault', 2], ['lift', 1], ['fault', 0.5]]) {
 			const queue = { Name: 'orders', Slowest: seconds * SECOND };
