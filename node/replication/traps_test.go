@@ -166,8 +166,9 @@ func TestTheTrapsAreThoseOfThisVersion(t *testing.T) {
 	require.Contains(t, string(modules), "hashicorp/raft "+trapsOf+"\n",
 		"look for each trap in the source of this version, run its test, and correct trapsOf")
 	var tests strings.Builder
-	for _, folder := range []string{".", "../wal", "../../backend/queue"} {
-		files, err := filepath.Glob(folder + "/*_test.go")
+	// If this listed backend/queue, Go would run all tests of this package again after each edit there.
+	for _, pattern := range []string{"*_test.go", "../wal/*_test.go", "../../backend/queue/snapshot_test.go"} {
+		files, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 		for _, file := range files {
 			text, err := os.ReadFile(file)
