@@ -15,22 +15,22 @@ AGAINST ?= $(lastword $(RELEASED))
 ##@ Every day
 .PHONY: build run quick test lint fmt sim docs
 
-## build bin/chasqui; DEBUG=1 for a debugger
+## build bin/chasqui, in about 2 minutes on two cores the first time; DEBUG=1 for a debugger
 build:
-	@[ -e bin/chasqui ] || echo "The first build takes about 3 minutes on two cores. Later ones take seconds."
+	@[ -e bin/chasqui ] || echo "The first build takes about 2 minutes on two cores. Later ones take seconds."
 	@.ci/progress "building bin/chasqui" $(GO_BUILD) -o bin/chasqui ./cmd/chasqui
 
 ## build, then run the whole system in one process on 127.0.0.1:9324
 run: build
 	bin/chasqui dev
 
-## test the packages with uncommitted changes, the state machines and the API, in about a minute
+## test the packages with uncommitted changes, the state machines and the API, in under a minute
 quick:
 	@.ci/test quick
 
 # The build comes first, because two go commands at the same time would both compile the product.
 ## test every package, and a cluster of processes that loses a host:
-## several minutes the first time, then less
+## about 7 minutes on two cores the first time
 test: build
 	@TIMEOUT=$(TIMEOUT) .ci/test
 
