@@ -58,3 +58,40 @@ func TestASessionEnds(t *testing.T) {
 		require.Equal(t, "expired access key", state(long))
 	})
 }
+
+func TestARevokedSessionEndsWithinASecond(t *testing.T) {
+	role := catalog.Identity{
+		IdentityID: catalog.IdentityID{Account: account, User: catalog.RoleUser("deploy")},
+		UniqueID:   "R1",
+		Trust:      catalog.Trust{Policy: "{}", MaxSessionMs: catalog.SessionMax.Milliseconds()},
+	}
+	revoked, successor := role, role
+	revoked.Trust.Epoch++
+	successor.UniqueID = "R2"
+	for name, revoke := range map[string]func(*service){
+		"the sessions are revoked": func(s *service) { s.set(revoked) },
+		"the role is deleted":      func(s *service) { s.drop(role.IdentityID) },
+		"another role has its name": func(s *service) {
+			s.drop(role.IdentityID)
+			s.set(successor)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, set := newService(t)
+				s.set(role)
+				pass(interval)
+				known, _ := set.Role(account, "deploy")
+				require.NotNil(t, known)
+				key := set.NewSession(known, auth.Principal{}, "pod", "", catalog.SessionMax)
+				_, err := set.Session(key.ID, key.Token)
+				require.NoError(t, err)
+
+				revoke(s)
+				pass(time.Second)
+				_, err = set.Session(key.ID, key.Token)
+				require.ErrorAs(t, err, new(*auth.Error))
+			})
+		})
+	}
+}
