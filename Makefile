@@ -24,7 +24,8 @@ build:
 run: build
 	bin/chasqui dev
 
-## test the packages with uncommitted changes, the state machines and the API, in under a minute
+## test the packages with uncommitted changes, the state machines and the API:
+## under a minute on two cores after an edit in backend/queue
 quick:
 	@.ci/test quick
 
