@@ -46,7 +46,11 @@ func (s *Slot) remind(t *testing.T, messages int, first, apart time.Duration) {
 // each other when it is due.
 func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const messages, apart = 150, 20 * time.Second
+		const messages = 150
+		apart := 4 * time.Minute
+		if testing.Short() {
+			apart = 20 * time.Second
+		}
 		s := startWithReminders(t, messages, apart)
 		began := time.Now()
 		synctest.Wait() // what the slot does each second
@@ -137,7 +141,11 @@ func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
 // More messages are due at one time than fit into memory. They come from the disk as consumers take them.
 func TestManyRemindersAtOnceDoNotFillTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const messages, most, delay = 5000, 1_000_000, 20*time.Minute + 5*time.Second
+		const messages, most = 5000, 1_000_000
+		delay := time.Hour + 5*time.Second
+		if testing.Short() {
+			delay = 20*time.Minute + 5*time.Second
+		}
 		s := startLimited(t, nil, most)
 		s.remind(t, messages, delay, 0)
 		measure := func() {

@@ -53,6 +53,14 @@ type cluster struct {
 
 const fakeNow = 1_700_000_000_000
 
+// threeHostsOr returns the size of a metadata cluster. With -short it is smaller, because each host gets each heartbeat.
+func threeHostsOr(fewer int) int {
+	if testing.Short() {
+		return fewer
+	}
+	return 3
+}
+
 func newCluster(t *testing.T, hosts int, change func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, host: nodetest.RealHost(t), term: 1, down: map[string]bool{}}

@@ -18,7 +18,7 @@ import (
 func TestACellGetsMoreSlotsThatUseNewHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &backends{hosts: []int{0, 1, 2}}
-		b.cluster = newCluster(t, 2, func(cfg *Config) { cfg.RequestAction, cfg.Slots = b.ask, 3 })
+		b.cluster = newCluster(t, threeHostsOr(2), func(cfg *Config) { cfg.RequestAction, cfg.Slots = b.ask, 3 })
 		b.run(5 * time.Second)
 		leader := func() *Server { return b.cluster.servers[b.cluster.leader] }
 		grow := func(slots uint16) error {

@@ -150,7 +150,7 @@ func (b *backends) held() string {
 func TestReplicasMoveWhileHostsComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &backends{hosts: []int{0, 1, 2}}
-		b.cluster = newCluster(t, 2, func(cfg *Config) { cfg.RequestAction = b.ask })
+		b.cluster = newCluster(t, threeHostsOr(2), func(cfg *Config) { cfg.RequestAction = b.ask })
 		b.run(10 * time.Second)
 		require.Equal(t, "[8 8 8 0 0 0] [3 3 2 0 0 0]", b.held())
 		status := func() string { return strings.Join(b.cluster.servers[b.cluster.leader].status().Placement, "\n") }
@@ -201,7 +201,7 @@ func TestReplicasMoveWhileHostsComeAndGo(t *testing.T) {
 func TestACopyThatDoesNotFitIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &backends{hosts: []int{0, 1, 2}, full: map[string]bool{}}
-		b.cluster = newCluster(t, 1, func(cfg *Config) { cfg.RequestAction = b.ask })
+		b.cluster = newCluster(t, threeHostsOr(1), func(cfg *Config) { cfg.RequestAction = b.ask })
 		b.run(5 * time.Second)
 		changing := func() (slots int) {
 			for _, s := range b.cluster.servers[b.cluster.leader].status().Slots {

@@ -194,8 +194,12 @@ func TestAReturningFollowerGetsLargeEntries(t *testing.T) {
 		leader := c.leader(t)
 		follower, _ := c.others(leader)
 		follower.stop()
+		frames := 2
+		if testing.Short() {
+			frames = 1
+		}
 		var want []string
-		for bytes := 0; bytes <= rpc.DefaultConfig().MaxFrameBytes; bytes += c.cfg.BatchBytesMax {
+		for bytes := 0; bytes <= frames*rpc.DefaultConfig().MaxFrameBytes; bytes += c.cfg.BatchBytesMax {
 			want = append(want, fmt.Sprint(len(want), strings.Repeat("x", c.cfg.BatchBytesMax)))
 			_, err := leader.propose(want[len(want)-1])
 			require.NoError(t, err)

@@ -167,10 +167,14 @@ func inventKeys(t *testing.T, from *fake.Issuer) {
 	require.Equal(t, subject, verify(t, issuers, token()), "the next key")
 	foreign, err := rsa.GenerateKey(rand.Reader, 2048)
 	require.NoError(t, err)
+	keysPerWorker := 100
+	if testing.Short() {
+		keysPerWorker = 5
+	}
 	var all sync.WaitGroup
 	for worker := range 10 {
 		all.Go(func() {
-			for n := range 5 {
+			for n := range keysPerWorker {
 				text, err := fake.Sign(jose.RS256, foreign, fmt.Sprint("invented ", worker, n), from.Claims(subject))
 				if err == nil {
 					_, err = issuers.Verify(t.Context(), text)
