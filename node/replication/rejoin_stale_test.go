@@ -168,17 +168,35 @@ func oldCopyCluster(t *testing.T) (leader, old, away *testHost) {
 	return leader, old, away
 }
 
-// Two hosts lack an acknowledged operation, one of them because its data folder is an old copy. They are a majority,
-// and must not elect one another if the third was there to be asked.
-func TestAnOldCopyElectsNoHostThatLacksTheSameEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		leader, old, away := oldCopyCluster(t)
+// oldCopyClusterWithoutLeader returns an oldCopyCluster whose hosts all run Raft again, and have no leader yet.
+//
+// The scheduler decides whether a host queries another one before that listens. It then starts a round later, by when
+// the former leader can be elected and bring the third host up to date. Such a cluster is replaced.
+func oldCopyClusterWithoutLeader(t *testing.T) (leader, old, away *testHost) {
+	t.Helper()
+	const attemptsMax = 10
+	for range attemptsMax {
+		leader, old, away = oldCopyCluster(t)
 		leader.start()
 		old.start()
 		away.start()
 		eventually(t, "all have started", func() bool {
-			return leader.replica.currentRaft() != nil && old.replica.currentRaft() != nil && away.replica.currentRaft() != nil
+			return leader.replica.currentRaft() != nil && old.replica.currentRaft() != nil &&
+				away.replica.currentRaft() != nil
 		})
+		if !leader.replica.IsLeader() {
+			return leader, old, away
+		}
+	}
+	t.Fatal("the former leader was always elected before all hosts had started")
+	return nil, nil, nil
+}
+
+// Two hosts lack an acknowledged operation, one of them because its data folder is an old copy. They are a majority,
+// and must not elect one another if the third was there to be asked.
+func TestAnOldCopyElectsNoHostThatLacksTheSameEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, old, away := oldCopyClusterWithoutLeader(t)
 		leader.network.Partition()
 		deadline := time.Now().Add(campaigns)
 		for time.Now().Before(deadline) {
