@@ -53,7 +53,7 @@ type cluster struct {
 
 const fakeNow = 1_700_000_000_000
 
-// threeHostsOr returns the size of a metadata cluster. With -short it is smaller, because each host gets each heartbeat.
+// threeHostsOr returns the number of metadata hosts. -short has fewer, because each host gets each heartbeat.
 func threeHostsOr(fewer int) int {
 	if testing.Short() {
 		return fewer
