@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/VictoriaMetrics/metrics v1.45.1
-	github.com/VictoriaMetrics/metricsql v0.87.6
+	github.com/VictoriaMetrics/metricsql v0.88.0
 	github.com/alecthomas/kong v1.17.0
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/aws/aws-sdk-go-v2 v1.52.2
@@ -17,8 +17,8 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.10
 	github.com/aws/smithy-go v1.35.1
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/chromedp/cdproto v0.162.10
-	github.com/chromedp/chromedp v0.25.2
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/google/btree v1.1.3
 	github.com/hashicorp/go-hclog v1.6.3
