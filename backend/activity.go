@@ -49,12 +49,12 @@ type ActivityRequest struct {
 // Fields writes or reads the request.
 func (q *ActivityRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
-	msgpack.List(f, &q.Slots, math.MaxUint16+1, slotField)
-	msgpack.List(f, &q.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
+	f.List(&q.Slots, math.MaxUint16+1, slotField)
+	f.List(&q.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
 	f.String(&q.Account, queue.NameBytesMax)
 	f.Int64(&q.FromMs)
 	f.Duration(&q.Step, time.Millisecond)
-	msgpack.Number(f, &q.Steps, ActivityStepsMax)
+	f.Number(&q.Steps, ActivityStepsMax)
 	if f.Reads() && f.Err() == nil && (q.Step <= 0 || q.FromMs < 0) {
 		f.Fail(fmt.Errorf("steps of %v from %d", q.Step, q.FromMs))
 	}
@@ -90,11 +90,11 @@ type QueueActivity struct {
 func (a *ActivityResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Cut(&a.Host, queue.NameBytesMax)
-	msgpack.List(f, &a.Parts, math.MaxUint16+1, func(f *msgpack.Fields, p *SlotActivity) {
+	f.List(&a.Parts, math.MaxUint16+1, func(f *msgpack.Fields, p *SlotActivity) {
 		slotField(f, &p.Slot)
-		msgpack.List(f, &p.Coverage, ActivityStepsMax,
+		f.List(&p.Coverage, ActivityStepsMax,
 			func(f *msgpack.Fields, d *time.Duration) { f.Duration(d, time.Second) })
-		msgpack.List(f, &p.Queues, queue.PageMax, func(f *msgpack.Fields, q *QueueActivity) {
+		f.List(&p.Queues, queue.PageMax, func(f *msgpack.Fields, q *QueueActivity) {
 			f.Uint64(&q.Queue)
 			f.Bool(&q.HasDeadLetters)
 			f.Bool(&q.Paused)
@@ -114,12 +114,12 @@ func (q *QueueActivity) changeFields(f *msgpack.Fields) {
 			activeSteps = append(activeSteps, i)
 		}
 	}
-	msgpack.Number(f, &steps, ActivityStepsMax)
+	f.Number(&steps, ActivityStepsMax)
 	if f.Reads() {
 		q.Changes = make([]queue.Change, steps)
 	}
-	msgpack.List(f, &activeSteps, steps, func(f *msgpack.Fields, i *int) {
-		msgpack.Number(f, i, uint64(max(0, steps-1)))
+	f.List(&activeSteps, steps, func(f *msgpack.Fields, i *int) {
+		f.Number(i, uint64(max(0, steps-1)))
 		if f.Err() == nil {
 			f.Record(&q.Changes[*i])
 		}

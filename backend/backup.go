@@ -132,7 +132,7 @@ type IntactPart struct {
 // Fields writes or reads the part.
 func (p *IntactPart) Fields(f *msgpack.Fields) {
 	// Lost, a field of CapturedPart, counts the omitted messages. The encoding of CapturedPart leaves it out.
-	msgpack.Number(f, &p.Lost, math.MaxInt32)
+	f.Number(&p.Lost, math.MaxInt32)
 	f.Bool(&p.Doubtful)
 	f.Coded(&p.CapturedPart)
 }
@@ -156,7 +156,7 @@ func (q *ListCaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	slotField(f, &q.Slot)
 	f.Uint64(&q.Backup)
-	msgpack.Number(f, &q.Skip, math.MaxInt32)
+	f.Number(&q.Skip, math.MaxInt32)
 }
 
 // CaptureListMax is the size of a page. A shorter CaptureList is the last one.
@@ -167,7 +167,7 @@ type CaptureList []queue.CapturedPartition
 
 // Fields writes or reads the list.
 func (l *CaptureList) Fields(f *msgpack.Fields) {
-	msgpack.Records(f, (*[]queue.CapturedPartition)(l), CaptureListMax)
+	f.Records((*[]queue.CapturedPartition)(l), CaptureListMax)
 }
 
 // ListCapture returns the partitions that Capture has captured. It returns the same errors as ReadCapture.

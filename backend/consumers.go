@@ -264,14 +264,14 @@ func (c *Consumer) Fields(f *msgpack.Fields) {
 		f.Bool(&c.Sends)
 	}
 	if lastField == sourceField { // an entry with one of the later fields never has a source
-		msgpack.Pointer(f, &c.Source)
+		f.Pointer(&c.Source)
 	}
 	if lastField >= latenessField {
 		f.Record(&c.Recent.Lateness)
 		f.Duration(&c.Recent.Timeout, time.Second)
 	}
 	if lastField >= deliveriesField {
-		msgpack.Pointer(f, &c.Deliveries)
+		f.Pointer(&c.Deliveries)
 	}
 }
 
@@ -287,7 +287,7 @@ func (r *ConsumersReport) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	slotField(f, &r.Slot)
 	f.String(&r.Frontend, queue.NameBytesMax)
-	msgpack.Records(f, &r.Found, ConsumersMax+DeliveriesMax)
+	f.Records(&r.Found, ConsumersMax+DeliveriesMax)
 }
 
 // AllQueues takes the place of a queue's ID in a request for the consumers of all queues of a slot.
@@ -311,7 +311,7 @@ type Consumers struct{ Found []Consumer }
 
 // Fields writes or reads the response.
 func (c *Consumers) Fields(f *msgpack.Fields) {
-	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
+	f.Rest(&c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
 }
 
 // ReportConsumers sends a frontend's report to the leader of report.Slot.

@@ -15,7 +15,7 @@
 // Most requests and responses have a method Fields, which both encodes and decodes them (package node/msgpack). In it,
 // f.Begin(n, ...) begins a record of n fields. Each further argument says whether an optional last field is written,
 // and Begin returns how many of these are present. f.Cut is a string that is truncated to a limit, f.Coded is a value
-// with its own encoding, and msgpack.Rest is a list that extends to the end of the body.
+// with its own encoding, and msgpack.Fields.Rest is a list that extends to the end of the body.
 //
 // Read client.go first, then wire.go (the formats), reads.go (long polls and counts) and monitor.go (the failure
 // detector). The other files have the calls of further features: leaderless queues (leaderless.go,

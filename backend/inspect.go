@@ -40,10 +40,10 @@ func (q *ListRequest) Fields(f *msgpack.Fields) {
 	slotField(f, &q.Slot)
 	f.String(&q.Query.Account, queue.NameBytesMax)
 	f.String(&q.Query.Prefix, queue.NameBytesMax)
-	msgpack.Number(f, &q.Query.By, math.MaxUint8)
+	f.Number(&q.Query.By, math.MaxUint8)
 	partitionFields(f, &q.Query.After)
-	msgpack.Number(f, &q.Query.Max, queue.PageMax)
-	msgpack.List(f, &q.Query.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
+	f.Number(&q.Query.Max, queue.PageMax)
+	f.List(&q.Query.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
 	if f.Reads() && f.Err() == nil {
 		f.Fail(q.Query.Check())
 	}
@@ -63,7 +63,7 @@ type ListResponse struct {
 func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&l.More)
 	f.Coded(&l.Sum)
-	msgpack.List(f, &l.Found, queue.PageMax, func(f *msgpack.Fields, s *queue.PartitionStats) { f.Coded(s) })
+	f.List(&l.Found, queue.PageMax, func(f *msgpack.Fields, s *queue.PartitionStats) { f.Coded(s) })
 }
 
 // List returns statistics of a slot's partitions. To page through all of them, order the query by ID, and set its field
@@ -111,7 +111,7 @@ func (q *GroupsRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
-	msgpack.Number(f, &q.MaxCount, queue.GroupsMax)
+	f.Number(&q.MaxCount, queue.GroupsMax)
 }
 
 // GroupsResponse has message groups, and the time that consumers have spent on all messages.
@@ -123,7 +123,7 @@ type GroupsResponse struct {
 // Fields writes or reads the response.
 func (a *GroupsResponse) Fields(f *msgpack.Fields) {
 	f.Int64(&a.SpentMs)
-	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, g *queue.GroupStats) { f.Record(g) })
+	f.Rest(&a.Found, func(f *msgpack.Fields, g *queue.GroupStats) { f.Record(g) })
 }
 
 // Groups returns up to maxCount message groups of a partition that have waiting or in-flight messages. spentMs is the
@@ -152,7 +152,7 @@ func (q *UsageRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
 	f.Int64(&q.Hour)
-	msgpack.Number(f, &q.Skip, math.MaxUint32)
+	f.Number(&q.Skip, math.MaxUint32)
 	f.Bool(&q.WithCurrentHour)
 }
 

@@ -89,11 +89,11 @@ const (
 func (l *LostSegment) Fields(f *msgpack.Fields) {
 	f.Begin(7)
 	f.Uint64(&l.Segment)
-	msgpack.Number(f, &l.Messages, queue.SegmentMessagesMax)
+	f.Number(&l.Messages, queue.SegmentMessagesMax)
 	f.Int64(&l.OldestMs)
 	f.Int64(&l.NewestMs)
-	msgpack.Number(f, &l.Readable, queue.SegmentMessagesMax)
-	msgpack.List(f, &l.PossibleHolders, holdersMax, func(f *msgpack.Fields, holder *string) {
+	f.Number(&l.Readable, queue.SegmentMessagesMax)
+	f.List(&l.PossibleHolders, holdersMax, func(f *msgpack.Fields, holder *string) {
 		f.Cut(holder, sentenceBytesMax)
 	})
 	nestedMessagesField(f, &l.Found)
@@ -115,7 +115,7 @@ type messageList []queue.Peeked
 
 // Fields writes or reads the list.
 func (l *messageList) Fields(f *msgpack.Fields) {
-	msgpack.Rest(f, (*[]queue.Peeked)(l), func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
+	f.Rest((*[]queue.Peeked)(l), func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
 }
 
 // LostResponse is the response of LostRPC.
@@ -127,7 +127,7 @@ type LostResponse struct {
 
 // Fields writes or reads the response.
 func (a *LostResponse) Fields(f *msgpack.Fields) {
-	msgpack.Records(f, &a.Segments, LostPageMax)
+	f.Records(&a.Segments, LostPageMax)
 	f.Uint64(&a.Next)
 }
 
@@ -161,7 +161,7 @@ type GiveUpResponse struct {
 // Fields writes or reads the response.
 func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Number(f, &a.Messages, queue.SegmentMessagesMax)
+	f.Number(&a.Messages, queue.SegmentMessagesMax)
 	f.Cut(&a.Refusal, sentenceBytesMax)
 }
 

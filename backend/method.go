@@ -85,9 +85,9 @@ func Handle[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	})
 }
 
-func slotField(f *msgpack.Fields, slot *uint16) { msgpack.Number(f, slot, math.MaxUint16) }
+func slotField(f *msgpack.Fields, slot *uint16) { f.Number(slot, math.MaxUint16) }
 
 func partitionFields(f *msgpack.Fields, id *queue.PartitionID) {
 	f.Uint64(&id.Queue)
-	msgpack.Number(f, &id.Partition, math.MaxUint16)
+	f.Number(&id.Partition, math.MaxUint16)
 }

@@ -82,7 +82,7 @@ const progressTextBytesMax = 512
 // Fields writes or reads the progress.
 func (p *Progress) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Number(f, &p.State, uint64(Aborted))
+	f.Number(&p.State, uint64(Aborted))
 	f.Cut(&p.Text, progressTextBytesMax)
 }
 
@@ -129,13 +129,13 @@ type HotPartition struct {
 func (l *Load) Fields(f *msgpack.Fields) {
 	f.Bool(&l.Known)
 	rateField(f, &l.Rate)
-	msgpack.Records(f, &l.Hot, HotMax)
+	f.Records(&l.Hot, HotMax)
 }
 
 // Fields writes or reads the partition.
 func (h *HotPartition) Fields(f *msgpack.Fields) {
 	f.Begin(4)
-	msgpack.Number(f, &h.Partition, math.MaxUint16)
+	f.Number(&h.Partition, math.MaxUint16)
 	f.String(&h.Account, queue.NameBytesMax)
 	f.String(&h.Name, queue.NameBytesMax)
 	rateField(f, &h.Rate)

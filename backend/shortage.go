@@ -85,13 +85,13 @@ func (s *Shortage) Fields(f *msgpack.Fields) {
 	f.String(&s.Host, queue.NameBytesMax)
 	f.Int64(&s.Limit)
 	f.Int64(&s.Used)
-	msgpack.List(f, &s.Full, ShortageQueuesMax, func(f *msgpack.Fields, q *FullQueue) {
+	f.List(&s.Full, ShortageQueuesMax, func(f *msgpack.Fields, q *FullQueue) {
 		f.Begin(2)
 		f.Uint64(&q.Queue)
 		f.Int64(&q.Held)
 	})
 	if optional > 0 {
-		msgpack.Optional(f, &s.Disk)
+		f.Optional(&s.Disk)
 	}
 	if optional > 1 {
 		f.Int64(&s.EraseKeptUntilMs)
@@ -114,7 +114,7 @@ func (r *KeptRequest) Fields(f *msgpack.Fields) {
 func (d *DiskShortage) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Int64(&d.Headroom)
-	msgpack.List(f, &d.Near, ShortageQueuesMax, func(f *msgpack.Fields, q *DiskShare) {
+	f.List(&d.Near, ShortageQueuesMax, func(f *msgpack.Fields, q *DiskShare) {
 		f.Begin(3)
 		f.Uint64(&q.Queue)
 		f.Int64(&q.Held)

@@ -158,8 +158,8 @@ func (u *CellUtilization) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (a *CellResponse) Fields(f *msgpack.Fields) {
 	f.Begin(4)
-	msgpack.Optional(f, &a.Cell)
-	msgpack.List(f, &a.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)
+	f.Optional(&a.Cell)
+	f.List(&a.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)
 	f.Int(&a.Level)
 	f.Uint64(&a.Latest)
 }

@@ -72,6 +72,6 @@ type DataKeysResponse struct {
 // Fields implements msgpack.Record.
 func (a *DataKeysResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Pointers(f, &a.Keys, DataKeysMax)
+	f.Pointers(&a.Keys, DataKeysMax)
 	f.Bool(&a.More)
 }

@@ -31,8 +31,8 @@ func (d *Declines) Any() bool { return d.Isolated || len(d.Duties) > 0 }
 func (d *Declines) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Bool(&d.Isolated)
-	msgpack.List(f, &d.Duties, DeclinesMax, func(f *msgpack.Fields, duty *uint32) {
-		msgpack.Number(f, duty, math.MaxUint32)
+	f.List(&d.Duties, DeclinesMax, func(f *msgpack.Fields, duty *uint32) {
+		f.Number(duty, math.MaxUint32)
 	})
 }
 

@@ -82,7 +82,7 @@ type DeletedResponse []DeletedQueue
 
 // Fields encodes or decodes the list.
 func (l *DeletedResponse) Fields(f *msgpack.Fields) {
-	msgpack.List(f, l, ListLimitMax, func(f *msgpack.Fields, q *DeletedQueue) {
+	f.List(l, ListLimitMax, func(f *msgpack.Fields, q *DeletedQueue) {
 		f.Begin(4)
 		f.Uint64(&q.ID)
 		f.String(&q.Name, catalog.NameBytesMax)

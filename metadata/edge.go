@@ -125,9 +125,9 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 	f.Record(&e.Demands)
 	f.String(&e.Control, catalog.AddressBytesMax)
 	f.String(&e.Zone, catalog.ZoneBytesMax)
-	msgpack.Number(f, &e.Connections, connectionsMax)
+	f.Number(&e.Connections, connectionsMax)
 	f.Bool(&e.Draining)
-	msgpack.Strings(f, &e.HeldVIPs, catalog.VIPsMax, catalog.AddressBytesMax)
+	f.Strings(&e.HeldVIPs, catalog.VIPsMax, catalog.AddressBytesMax)
 	f.Record(&e.Vitals)
 	if optional > 0 {
 		f.Bool(&e.Pushes)
@@ -147,13 +147,13 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 func (a *EdgeResponse) Fields(f *msgpack.Fields) {
 	optional := f.Begin(3, len(a.Logouts) > 0, len(a.Decliners) > 0, a.Gap != "")
 	f.Bool(&a.FromLeader)
-	msgpack.Number(f, &a.Frontends, EdgeMax)
+	f.Number(&a.Frontends, EdgeMax)
 	f.Record(&a.Shares)
 	if optional > 0 {
 		f.Record(&a.Logouts)
 	}
 	if optional > 1 {
-		msgpack.Records(f, &a.Decliners, EdgeMax)
+		f.Records(&a.Decliners, EdgeMax)
 	}
 	if optional > 2 {
 		f.Cut(&a.Gap, messageBytesMax)
@@ -165,7 +165,7 @@ const amountScale = 1_000_000
 
 // Fields encodes or decodes the list.
 func (l *AccountAmounts) Fields(f *msgpack.Fields) {
-	msgpack.List(f, l, DemandsMax, func(f *msgpack.Fields, a *AccountAmount) {
+	f.List(l, DemandsMax, func(f *msgpack.Fields, a *AccountAmount) {
 		f.Begin(2)
 		f.String(&a.Account, catalog.AccountBytesMax)
 		amount := uint64(a.Amount * amountScale)
@@ -178,7 +178,7 @@ func (l *AccountAmounts) Fields(f *msgpack.Fields) {
 
 // Fields encodes or decodes the list.
 func (v *EdgeViews) Fields(f *msgpack.Fields) {
-	msgpack.List(f, v, EdgeMax, func(f *msgpack.Fields, view *EdgeView) {
+	f.List(v, EdgeMax, func(f *msgpack.Fields, view *EdgeView) {
 		f.Begin(2)
 		f.Record(&view.EdgeInfo)
 		f.Int64(&view.AgeMs)

@@ -81,7 +81,7 @@ func (h *HeartbeatInfo) Fields(f *msgpack.Fields) {
 	f.Int(&h.PID)
 	f.Int64(&h.StartedMs)
 	f.Bool(&h.Accepted)
-	msgpack.List(f, &h.Groups, catalog.SlotsMax, replicaStatusFields)
+	f.List(&h.Groups, catalog.SlotsMax, replicaStatusFields)
 	f.Record(&h.Problems)
 	f.Record(&h.Vitals)
 	if optional > 0 {
@@ -100,7 +100,7 @@ func (h *HeartbeatInfo) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (a *HeartbeatResponse) Fields(f *msgpack.Fields) {
 	f.Begin(3)
-	msgpack.Number(f, &a.Registration, uint64(registrationStateMax))
+	f.Number(&a.Registration, uint64(registrationStateMax))
 	f.Cut(&a.Message, messageBytesMax)
 	f.Record(&a.Topology)
 }
@@ -112,7 +112,7 @@ const memberNameMax = catalog.HostIDBytesMax + len("#4294967295")
 func replicaStatusFields(f *msgpack.Fields, s *replicas.Status) {
 	hasDigest := s.Digest.Index != 0 // a hash of the replica's state, which takes two optional fields
 	optional := f.Begin(14, hasDigest, hasDigest)
-	msgpack.Number(f, &s.Group, math.MaxUint32)
+	f.Number(&s.Group, math.MaxUint32)
 	f.String(&s.Name, catalog.HostIDBytesMax)
 	f.String(&s.HostID, catalog.HostIDBytesMax)
 	f.String(&s.Role, roleBytesMax)
@@ -122,16 +122,16 @@ func replicaStatusFields(f *msgpack.Fields, s *replicas.Status) {
 	f.Uint64(&s.CommitIndex)
 	f.Uint64(&s.AppliedIndex)
 	f.Uint64(&s.SnapshotIndex)
-	msgpack.Number(f, &s.Number, math.MaxUint32)
+	f.Number(&s.Number, math.MaxUint32)
 	f.Begin(4) // the configuration is a nested record
 	f.Uint64(&s.Configuration.Index)
 	f.Bool(&s.Configuration.Committed)
-	msgpack.Strings(f, &s.Configuration.Voters, catalog.ReplicasMax, memberNameMax)
-	msgpack.Strings(f, &s.Configuration.Learners, catalog.ReplicasMax, memberNameMax)
-	msgpack.List(f, &s.Followers, catalog.ReplicasMax, func(f *msgpack.Fields, follower *replicas.FollowerStatus) {
+	f.Strings(&s.Configuration.Voters, catalog.ReplicasMax, memberNameMax)
+	f.Strings(&s.Configuration.Learners, catalog.ReplicasMax, memberNameMax)
+	f.List(&s.Followers, catalog.ReplicasMax, func(f *msgpack.Fields, follower *replicas.FollowerStatus) {
 		f.Begin(5)
 		f.String(&follower.ID, catalog.HostIDBytesMax)
-		msgpack.Number(f, &follower.Number, math.MaxUint32)
+		f.Number(&follower.Number, math.MaxUint32)
 		f.Uint64(&follower.Match)
 		f.Uint64(&follower.Lag)
 		f.Int64(&follower.AgeMs)

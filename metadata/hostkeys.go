@@ -80,10 +80,10 @@ type HostKeys struct {
 // Fields implements msgpack.Record.
 func (h *HostKeys) Fields(f *msgpack.Fields) {
 	optional := f.Begin(2, len(h.Former) > 0)
-	msgpack.Pointers(f, &h.Keys, 2*catalog.HostKeysMax) // those in the catalog, plus those in a configuration file
-	msgpack.Strings(f, &h.Revoked, catalog.HostKeysMax, catalog.HostIDBytesMax)
+	f.Pointers(&h.Keys, 2*catalog.HostKeysMax) // those in the catalog, plus those in a configuration file
+	f.Strings(&h.Revoked, catalog.HostKeysMax, catalog.HostIDBytesMax)
 	if optional > 0 {
-		msgpack.Pointers(f, &h.Former, catalog.HostKeysMax)
+		f.Pointers(&h.Former, catalog.HostKeysMax)
 	}
 }
 

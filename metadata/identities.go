@@ -75,6 +75,6 @@ type ChangesResponse struct {
 // Fields implements msgpack.Record.
 func (c *ChangesResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Pointers(f, &c.Changed, ChangesMax)
+	f.Pointers(&c.Changed, ChangesMax)
 	f.Bool(&c.More)
 }

@@ -61,7 +61,7 @@ type LastUsesResponse struct {
 // Fields implements msgpack.Record.
 func (r *LastUsesResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Records(f, &r.Keys, catalog.NotedUsesMax)
+	f.Records(&r.Keys, catalog.NotedUsesMax)
 	f.String(&r.Next, catalog.KeyBytesMax)
 }
 
@@ -76,6 +76,6 @@ type KeyUsesResponse struct {
 func (r *KeyUsesResponse) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	f.Record(&r.Last)
-	msgpack.Pointers(f, &r.Uses, catalog.NotedUsesMax)
-	msgpack.Optional(f, &r.Next)
+	f.Pointers(&r.Uses, catalog.NotedUsesMax)
+	f.Optional(&r.Next)
 }

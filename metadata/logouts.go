@@ -31,7 +31,7 @@ type Logins []Login
 
 // Fields encodes or decodes the list.
 func (l *Logins) Fields(f *msgpack.Fields) {
-	msgpack.List(f, l, loginsMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
+	f.List(l, loginsMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
 }
 
 // Logouts is the set of logins that were logged out before they expired. The zero value is empty. It is safe for
@@ -90,5 +90,5 @@ type AllLogins []Login
 
 // Fields encodes or decodes the list.
 func (l *AllLogins) Fields(f *msgpack.Fields) {
-	msgpack.List(f, l, logoutsKeptMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
+	f.List(l, logoutsKeptMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
 }

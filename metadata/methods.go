@@ -156,7 +156,7 @@ func (l *ListRequest) Fields(f *msgpack.Fields) {
 	f.String(&l.Account, catalog.AccountBytesMax)
 	f.String(&l.Prefix, catalog.NameBytesMax)
 	f.String(&l.After, catalog.NameBytesMax)
-	msgpack.Number(f, &l.Limit, ListLimitMax)
+	f.Number(&l.Limit, ListLimitMax)
 }
 
 // SourcesRequest asks for the names of an account's queues that come after the name After and whose dead-letter queue
@@ -172,7 +172,7 @@ func (l *SourcesRequest) Fields(f *msgpack.Fields) {
 	f.String(&l.Account, catalog.AccountBytesMax)
 	f.String(&l.DeadLetter, catalog.NameBytesMax)
 	f.String(&l.After, catalog.NameBytesMax)
-	msgpack.Number(f, &l.Limit, ListLimitMax)
+	f.Number(&l.Limit, ListLimitMax)
 }
 
 // ListResponse holds one page of sorted names. More is true if there is another page.
@@ -184,6 +184,6 @@ type ListResponse struct {
 // Fields implements msgpack.Record.
 func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Strings(f, &l.Names, ListLimitMax, catalog.NameBytesMax)
+	f.Strings(&l.Names, ListLimitMax, catalog.NameBytesMax)
 	f.Bool(&l.More)
 }

@@ -67,7 +67,7 @@ func (q *LocateQueueRequest) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (w *QueueLocation) Fields(f *msgpack.Fields) {
 	f.Begin(3)
-	msgpack.Optional(f, &w.Queue)
+	f.Optional(&w.Queue)
 	f.Bool(&w.Migrating)
 	f.Uint64(&w.AsOf)
 }

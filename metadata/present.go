@@ -18,7 +18,7 @@ const QueueKeysMax = 10_000
 type QueueKeys []QueueKey
 
 // Fields implements msgpack.Record.
-func (k *QueueKeys) Fields(f *msgpack.Fields) { msgpack.Records(f, (*[]QueueKey)(k), QueueKeysMax) }
+func (k *QueueKeys) Fields(f *msgpack.Fields) { f.Records((*[]QueueKey)(k), QueueKeysMax) }
 
 // PresentQueues returns those of the given queues that exist or can be restored, in any order. The read is
 // linearizable. Error: ErrUnavailable.

@@ -86,7 +86,7 @@ func (q *RecordsRequest) Fields(f *msgpack.Fields) {
 	f.String(&q.After.Account, catalog.AccountBytesMax)
 	f.String(&q.After.Name, catalog.NameBytesMax)
 	if optional > 0 {
-		msgpack.Number(f, &q.Shard, catalog.ShardsMax)
+		f.Number(&q.Shard, catalog.ShardsMax)
 	}
 }
 
@@ -99,7 +99,7 @@ type RecordsResponse struct {
 // Fields implements msgpack.Record.
 func (a *RecordsResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Pointers(f, &a.Queues, RecordsMax)
+	f.Pointers(&a.Queues, RecordsMax)
 	f.Bool(&a.More)
 }
 
@@ -133,6 +133,6 @@ type PushedResponse struct {
 // Fields implements msgpack.Record.
 func (p *PushedResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Records(f, &p.Queues, PushedMax)
+	f.Records(&p.Queues, PushedMax)
 	f.Bool(&p.More)
 }

@@ -195,8 +195,8 @@ type Routed struct {
 // Fields implements msgpack.Record.
 func (r *Routed) Fields(f *msgpack.Fields) {
 	f.Begin(6)
-	msgpack.Number(f, &r.Shard, catalog.ShardsMax)
-	msgpack.Number(f, &r.Method, math.MaxUint16)
+	f.Number(&r.Shard, catalog.ShardsMax)
+	f.Number(&r.Method, math.MaxUint16)
 	f.Bytes(&r.Body, routedBytesMax)
 	f.String(&r.Peer.Role, messageBytesMax)
 	f.String(&r.Peer.ID, catalog.HostIDBytesMax)

@@ -36,8 +36,8 @@ func (s *ShardReport) Fields(f *msgpack.Fields) {
 	replicaStatusFields(f, &s.Group)
 	f.Uint64(&s.Latest)
 	f.Int(&s.Queues)
-	msgpack.List(f, &s.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)
-	msgpack.List(f, &s.Moves, catalog.MigrationsMax, func(f *msgpack.Fields, sentence *string) {
+	f.List(&s.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)
+	f.List(&s.Moves, catalog.MigrationsMax, func(f *msgpack.Fields, sentence *string) {
 		f.Cut(sentence, messageBytesMax)
 	})
 }
@@ -46,5 +46,5 @@ func (s *ShardReport) Fields(f *msgpack.Fields) {
 func (s *ShardReports) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.String(&s.HostID, catalog.HostIDBytesMax)
-	msgpack.Records(f, &s.Shards, catalog.ShardsMax)
+	f.Records(&s.Shards, catalog.ShardsMax)
 }

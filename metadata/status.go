@@ -149,23 +149,23 @@ func (s *Status) Fields(f *msgpack.Fields) {
 	f.Int(&s.Queues)
 	f.Int(&s.Level)
 	f.Cut(s.levelNoteFor(f), messageBytesMax)
-	msgpack.Records(f, &s.Members, catalog.ReplicasMax)
-	msgpack.Records(f, &s.Backends, BackendsMax)
-	msgpack.Records(f, &s.Slots, catalog.SlotsMax)
+	f.Records(&s.Members, catalog.ReplicasMax)
+	f.Records(&s.Backends, BackendsMax)
+	f.Records(&s.Slots, catalog.SlotsMax)
 	// Placement has at most one sentence for each host, slot, migration and cell, and one more.
 	const placementMax = 1 + catalog.HostsMax + catalog.SlotsMax + catalog.MigrationsMax + catalog.CellsMax
-	msgpack.Strings(f, &s.Placement, placementMax, messageBytesMax)
+	f.Strings(&s.Placement, placementMax, messageBytesMax)
 	f.Record(&s.Edge)
 	f.Record(&s.VIPs)
 	f.Record(&s.Problems)
 	if optional > 0 {
-		msgpack.Records(f, &s.Cells, catalog.CellsMax)
+		f.Records(&s.Cells, catalog.CellsMax)
 	}
 	if optional > 1 {
 		f.Int64(&s.BackupMs)
 	}
 	if optional > 2 {
-		msgpack.Records(f, &s.BackupDestinations, catalog.BackupReportsMax)
+		f.Records(&s.BackupDestinations, catalog.BackupReportsMax)
 	}
 	if optional > 3 {
 		f.Int64(&s.TimeAheadMs)
@@ -212,7 +212,7 @@ func (m *MemberStatus) Fields(f *msgpack.Fields) {
 	replicaStatusFields(f, &m.Group)
 	f.Record(&m.Vitals)
 	if optional > 0 {
-		msgpack.List(f, &m.Shards, catalog.ShardsMax, replicaStatusFields)
+		f.List(&m.Shards, catalog.ShardsMax, replicaStatusFields)
 	}
 	if optional > 1 {
 		f.Cut(&m.Zone, catalog.ZoneBytesMax)
@@ -230,9 +230,9 @@ func (b *BackendStatus) Fields(f *msgpack.Fields) {
 	f.Int64(&b.StartedMs)
 	f.Int64(&b.AgeMs)
 	f.Bool(&b.Alive)
-	msgpack.Number(f, &b.Registration, uint64(registrationStateMax))
+	f.Number(&b.Registration, uint64(registrationStateMax))
 	f.String(&b.Message, messageBytesMax)
-	msgpack.Number(f, &b.State, uint64(catalog.Removed)) // the highest valid value
+	f.Number(&b.State, uint64(catalog.Removed)) // the highest valid value
 	f.String(&b.Obstacle, messageBytesMax)
 	f.Uint64(&b.DurableFrame)
 	f.Record(&b.Problems)
@@ -242,12 +242,12 @@ func (b *BackendStatus) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (s *SlotStatus) Fields(f *msgpack.Fields) {
 	f.Begin(6)
-	msgpack.Number(f, &s.Slot, catalog.SlotNumbersMax-1)
+	f.Number(&s.Slot, catalog.SlotNumbersMax-1)
 	f.String(&s.Leader, catalog.HostIDBytesMax)
 	f.Uint64(&s.Term)
 	f.Int(&s.Partitions)
 	f.Bool(&s.Changing)
-	msgpack.List(f, &s.Replicas, placedMax, func(f *msgpack.Fields, replica *ReplicaStatus) {
+	f.List(&s.Replicas, placedMax, func(f *msgpack.Fields, replica *ReplicaStatus) {
 		f.Begin(4)
 		f.String(&replica.HostID, catalog.HostIDBytesMax)
 		f.Bool(&replica.Reported)

@@ -109,7 +109,7 @@ func (s *Stored) Fields(f *msgpack.Fields) {
 	}
 	// When decoding, holders starts empty, and List fills it. The callback then copies each element into the map.
 	holders := s.Largest(holdersMax)
-	msgpack.List(f, &holders, holdersMax, func(f *msgpack.Fields, h *Holder) {
+	f.List(&holders, holdersMax, func(f *msgpack.Fields, h *Holder) {
 		f.Begin(3)
 		f.String(&h.Account, holderBytesMax)
 		f.String(&h.Name, holderBytesMax)
@@ -125,9 +125,9 @@ func (s *Stored) Fields(f *msgpack.Fields) {
 func (r *StoredReport) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Uint64(&r.Version)
-	msgpack.List(f, &r.Slots, catalog.SlotsMax, func(f *msgpack.Fields, s *SlotStored) {
+	f.List(&r.Slots, catalog.SlotsMax, func(f *msgpack.Fields, s *SlotStored) {
 		f.Begin(2)
-		msgpack.Number(f, &s.Slot, math.MaxUint16)
+		f.Number(&s.Slot, math.MaxUint16)
 		f.Record(&s.Stored)
 	})
 }
@@ -136,7 +136,7 @@ func (r *StoredReport) Fields(f *msgpack.Fields) {
 func (r *StoredResponse) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Uint64(&r.Version)
-	msgpack.List(f, &r.Accounts, 2*catalog.IdentitiesMax, func(f *msgpack.Fields, a *AccountCaps) {
+	f.List(&r.Accounts, 2*catalog.IdentitiesMax, func(f *msgpack.Fields, a *AccountCaps) {
 		f.Begin(2)
 		f.String(&a.Account, holderBytesMax)
 		f.Record(&a.Caps)

@@ -132,8 +132,8 @@ func (t *Topology) Fields(f *msgpack.Fields) {
 	f.Uint64(&t.Version)
 	f.Uint64(&t.Latest)
 	f.Int(&t.Level)
-	msgpack.Records(f, &t.Slots, catalog.SlotNumbersMax)
-	msgpack.List(f, &t.Hosts, catalog.CellsMax*catalog.HostsMax, func(f *msgpack.Fields, h *HostView) {
+	f.Records(&t.Slots, catalog.SlotNumbersMax)
+	f.List(&t.Hosts, catalog.CellsMax*catalog.HostsMax, func(f *msgpack.Fields, h *HostView) {
 		f.Begin(5)
 		f.String(&h.ID, catalog.HostIDBytesMax)
 		f.String(&h.Address, catalog.AddressBytesMax)
@@ -144,24 +144,24 @@ func (t *Topology) Fields(f *msgpack.Fields) {
 	f.Record(&t.Edge)
 	f.Record(&t.VIPs)
 	if optional > 0 {
-		msgpack.Records(f, &t.Cells, catalog.CellsMax)
+		f.Records(&t.Cells, catalog.CellsMax)
 	}
 	if optional > 1 {
-		msgpack.Optional(f, &t.Ring)
-		msgpack.List(f, &t.ShardVersions, catalog.ShardsMax, (*msgpack.Fields).Uint64)
+		f.Optional(&t.Ring)
+		f.List(&t.ShardVersions, catalog.ShardsMax, (*msgpack.Fields).Uint64)
 	}
 }
 
 // Fields implements msgpack.Record.
 func (s *SlotAssignment) Fields(f *msgpack.Fields) {
 	f.Begin(6)
-	msgpack.Number(f, &s.Slot, catalog.SlotNumbersMax-1)
-	msgpack.List(f, &s.Members, placedMax, func(f *msgpack.Fields, m *replicas.Member) {
+	f.Number(&s.Slot, catalog.SlotNumbersMax-1)
+	f.List(&s.Members, placedMax, func(f *msgpack.Fields, m *replicas.Member) {
 		f.Begin(2)
 		f.String(&m.ID, catalog.HostIDBytesMax)
 		f.String(&m.Address, catalog.AddressBytesMax)
 	})
-	msgpack.List(f, &s.Replicas, placedMax, func(f *msgpack.Fields, r *replicas.Placed) {
+	f.List(&s.Replicas, placedMax, func(f *msgpack.Fields, r *replicas.Placed) {
 		f.Begin(2)
 		f.String((*string)(&r.Name), memberNameMax)
 		f.Uint64(&r.Incarnation)

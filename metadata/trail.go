@@ -80,7 +80,7 @@ func (r *EventsRequest) Fields(f *msgpack.Fields) {
 	f.String(&r.Account, catalog.AccountBytesMax)
 	f.Uint64(&r.After)
 	if optional > 0 {
-		msgpack.Number(f, &r.Shard, catalog.ShardsMax)
+		f.Number(&r.Shard, catalog.ShardsMax)
 	}
 }
 
@@ -95,10 +95,10 @@ type EventsResponse struct {
 // Fields implements msgpack.Record.
 func (a *EventsResponse) Fields(f *msgpack.Fields) {
 	optional := f.Begin(2, a.Shards > 0)
-	msgpack.Pointers(f, &a.Events, EventsPageMax)
+	f.Pointers(&a.Events, EventsPageMax)
 	f.Bool(&a.More)
 	if optional > 0 {
-		msgpack.Number(f, &a.Shards, catalog.ShardsMax)
+		f.Number(&a.Shards, catalog.ShardsMax)
 	}
 }
 

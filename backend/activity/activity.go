@@ -60,9 +60,9 @@ type Slot struct {
 func (r *Round) Fields(f *msgpack.Fields) {
 	f.Int64(&r.AtMs)
 	f.Duration(&r.Over, time.Second)
-	msgpack.List(f, &r.Slots, math.MaxUint16+1, func(f *msgpack.Fields, s *Slot) {
-		msgpack.Number(f, &s.Number, math.MaxUint16)
-		msgpack.Records(f, &s.Changes, ChangesMax+1)
+	f.List(&r.Slots, math.MaxUint16+1, func(f *msgpack.Fields, s *Slot) {
+		f.Number(&s.Number, math.MaxUint16)
+		f.Records(&s.Changes, ChangesMax+1)
 	})
 }
 

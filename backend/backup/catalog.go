@@ -93,13 +93,13 @@ func (c *catalogRecord) Fields(f *msgpack.Fields) {
 	later := f.Begin(2, c.encrypted != nil)
 	switch f.Uint64(&c.kind); c.kind {
 	case kindQueue:
-		msgpack.Pointer(f, &c.queue)
+		f.Pointer(&c.queue)
 	case kindDataKey:
-		msgpack.Pointer(f, &c.key)
+		f.Pointer(&c.key)
 	case kindIdentity:
-		msgpack.Pointer(f, &c.identity)
+		f.Pointer(&c.identity)
 	case kindFetched:
-		msgpack.Pointer(f, &c.fetched)
+		f.Pointer(&c.fetched)
 	default:
 		f.Fail(fmt.Errorf("a record of the kind %d", c.kind))
 	}

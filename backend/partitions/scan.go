@@ -75,10 +75,10 @@ func ParseCursor(text string) (cursor Cursor, err error) {
 func (c *Cursor) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Uint64(&c.queue)
-	msgpack.List(f, &c.places, catalog.PartitionsMax, func(f *msgpack.Fields, p *place) {
+	f.List(&c.places, catalog.PartitionsMax, func(f *msgpack.Fields, p *place) {
 		f.Begin(3)
-		msgpack.Number(f, &p.partition, catalog.PartitionsMax-1)
-		msgpack.Number(f, &p.splits, math.MaxUint16)
+		f.Number(&p.partition, catalog.PartitionsMax-1)
+		f.Number(&p.splits, math.MaxUint16)
 		f.Record(&p.position)
 	})
 }

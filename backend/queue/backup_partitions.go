@@ -70,5 +70,5 @@ func (c *CapturedPartition) Fields(f *msgpack.Fields) {
 	f.Uint64(&c.Unit)
 	f.Uint64(&c.Migration)
 	f.Bool(&c.Empty)
-	msgpack.List(f, &c.Fetched, fetchIDsMax, func(f *msgpack.Fields, id *[16]byte) { f.Fixed(id[:]) })
+	f.List(&c.Fetched, fetchIDsMax, func(f *msgpack.Fields, id *[16]byte) { f.Fixed(id[:]) })
 }

@@ -39,7 +39,7 @@ type RequestCount struct {
 }
 
 // Fields implements msgpack.Record.
-func (b *Bill) Fields(f *msgpack.Fields) { msgpack.Records(f, &b.Counts, BillMax) }
+func (b *Bill) Fields(f *msgpack.Fields) { f.Records(&b.Counts, BillMax) }
 
 // Fields implements msgpack.Record.
 func (c *RequestCount) Fields(f *msgpack.Fields) {

@@ -80,7 +80,7 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 	} else {
 		w.Uint64(commandVersion)
 	}
-	withTags := commandTags.countSet(c) > 0 // each optional value needs those before it
+	withTags := commandTags.AnySet(c) // each optional value needs those before it
 	withActor := c.Actor != Actor{} || withTags
 	withPayer := c.Payer != "" || withActor
 	values := commandValues
@@ -111,7 +111,7 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 		w.String(c.Actor.Failure)
 	}
 	if withTags {
-		commandTags.mapOf(c).EncodeTo(w)
+		w.Tagged(commandTags, c)
 	}
 }
 
@@ -352,7 +352,7 @@ func (d *Decoder) Decode(b []byte) (*Command, error) {
 	case commandValuesMax:
 		c.Payer = r.String(NameBytesMax)
 		c.Actor = decodeActor(&r)
-		commandTags.mapOf(c).DecodeFrom(&r)
+		r.Tagged(commandTags, c)
 	}
 	if err := r.Finish(); err != nil {
 		return nil, fmt.Errorf("decoding a command: %w", err)

@@ -36,7 +36,7 @@ func dropCodec(f *msgpack.Fields, c *Command) {
 // fields writes or reads the ID as two values, without an array around them.
 func (id *PartitionID) fields(f *msgpack.Fields) {
 	f.Uint64(&id.Queue)
-	msgpack.Number(f, &id.Partition, math.MaxUint16)
+	f.Number(&id.Partition, math.MaxUint16)
 }
 
 // fields writes or reads the target as two values, without an array around them.
@@ -49,7 +49,7 @@ func (t *Target) fields(f *msgpack.Fields) {
 func (t *Transfer) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	t.Origin.fields(f)
-	msgpack.Records(f, &t.Messages, TransferMax)
+	f.Records(&t.Messages, TransferMax)
 }
 
 // Fields implements msgpack.Record. It panics if the message's body is still on disk; see Evictable.
@@ -58,11 +58,11 @@ func (m *Moved) Fields(f *msgpack.Fields) {
 	optional := f.Begin(5, m.Trail != nil)
 	f.Uint64(&m.Number)
 	f.Int64(&m.SentMs)
-	msgpack.Number(f, &m.Receives, math.MaxUint32)
+	f.Number(&m.Receives, math.MaxUint32)
 	f.String(&m.SourceARN, NameBytesMax)
 	f.Coded(&m.Send)
 	if optional > 0 {
-		msgpack.Pointer(f, &m.Trail)
+		f.Pointer(&m.Trail)
 	}
 }
 
@@ -80,10 +80,10 @@ func (c *FinishMoves) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (t *MoveTask) Fields(f *msgpack.Fields) {
 	optional := f.Begin(5, t.ReturnPolicy != nil)
-	msgpack.Number(f, &t.Operation, math.MaxUint8)
+	f.Number(&t.Operation, math.MaxUint8)
 	f.Fixed(t.ID[:])
 	t.Target.fields(f)
-	msgpack.Number(f, &t.RateMilli, math.MaxUint32)
+	f.Number(&t.RateMilli, math.MaxUint32)
 	if optional > 0 {
 		if f.Reads() {
 			t.ReturnPolicy = &ReturnPolicy{}
@@ -96,7 +96,7 @@ func (t *MoveTask) Fields(f *msgpack.Fields) {
 func (s *Spill) Fields(f *msgpack.Fields) {
 	hasTenant := s.Tenant != "" // passed three times, for the optional values Tenant, FromMs and FromSeq
 	optional := f.Begin(1, s.DueMs > 0, s.ShortDelays, hasTenant, hasTenant, hasTenant)
-	msgpack.Number(f, &s.MaxMessages, SegmentMessagesMax)
+	f.Number(&s.MaxMessages, SegmentMessagesMax)
 	if optional > 0 {
 		f.Int64(&s.DueMs)
 	}
@@ -123,7 +123,7 @@ func (r *Reload) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (e *Evict) Fields(f *msgpack.Fields) {
 	optional := f.Begin(2, e.Kept)
-	msgpack.Number(f, &e.MaxMessages, SegmentMessagesMax)
+	f.Number(&e.MaxMessages, SegmentMessagesMax)
 	f.Bool(&e.Log)
 	if optional > 0 {
 		f.Bool(&e.Kept)
@@ -133,7 +133,7 @@ func (e *Evict) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (in *Inline) Fields(f *msgpack.Fields) {
 	f.Begin(1)
-	msgpack.Records(f, &in.Bodies, SegmentMessagesMax)
+	f.Records(&in.Bodies, SegmentMessagesMax)
 }
 
 // Fields implements msgpack.Record.
@@ -161,10 +161,10 @@ func (l *Load) Fields(f *msgpack.Fields) {
 // Fields implements msgpack.Record.
 func (c *Migrate) Fields(f *msgpack.Fields) {
 	f.Begin(4)
-	msgpack.Number(f, &c.Step, math.MaxUint8)
+	f.Number(&c.Step, math.MaxUint8)
 	f.Uint64(&c.Migration)
 	f.Uint64(&c.AsOf)
-	msgpack.Number(f, &c.State, math.MaxUint8)
+	f.Number(&c.State, math.MaxUint8)
 }
 
 // Fields implements msgpack.Record.
@@ -174,8 +174,8 @@ func (im *Import) Fields(f *msgpack.Fields) {
 	im.Segment.ID.Partition.fields(f)
 	f.Uint64(&im.Segment.ID.Number)
 	f.Uint64(&im.Segment.Sum)
-	msgpack.Number(f, &im.Part, math.MaxUint32)
-	msgpack.Number(f, &im.Parts, math.MaxUint32)
+	f.Number(&im.Part, math.MaxUint32)
+	f.Number(&im.Parts, math.MaxUint32)
 	f.Uint64(&im.Sum)
 	f.Shared(&im.Data, recordBytesMax)
 	if optional > 0 {

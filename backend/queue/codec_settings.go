@@ -96,7 +96,7 @@ func partsThrough(last int) (has partSet) {
 // parts returns the parts that are needed to encode the settings. If the settings have a name, all parts before
 // partNames are present too. So are all parts before partKept and before partTagged.
 func (s *Settings) parts() partSet {
-	if settingsTags.countSet(s) > 0 {
+	if settingsTags.AnySet(s) {
 		return partsThrough(partTagged)
 	}
 	if s.KeepDeletedMs != 0 {
@@ -177,10 +177,10 @@ func (s *Settings) Fields(f *msgpack.Fields) {
 	f.Int64(&s.RetentionMs)
 	f.Bool(&s.DedupPerGroup)
 	if !isVersion1 {
-		msgpack.Number(f, &s.Delivery, math.MaxUint8)
+		f.Number(&s.Delivery, math.MaxUint8)
 	}
 	if has[partRedrive] {
-		msgpack.Number(f, &s.Redrive.MaxReceives, math.MaxUint32)
+		f.Number(&s.Redrive.MaxReceives, math.MaxUint32)
 		s.Redrive.Target.fields(f)
 		f.String(&s.Redrive.SourceARN, NameBytesMax)
 	}
@@ -194,7 +194,7 @@ func (s *Settings) Fields(f *msgpack.Fields) {
 	if has[partNames] {
 		f.String(&s.Account, NameBytesMax)
 		f.String(&s.Name, NameBytesMax)
-		msgpack.Number(f, &s.Partitions, math.MaxUint16)
+		f.Number(&s.Partitions, math.MaxUint16)
 		if f.Reads() {
 			s.BelongsToTopic = isTopicName(s.Name)
 		}
@@ -208,8 +208,8 @@ func (s *Settings) Fields(f *msgpack.Fields) {
 	if has[partPlacement] {
 		f.Uint64(&s.PlacementVersion)
 		f.Uint64(&s.AsOf)
-		msgpack.List(f, &s.SplitFrom, int(s.Partitions), func(f *msgpack.Fields, parent *uint16) {
-			msgpack.Number(f, parent, math.MaxUint16)
+		f.List(&s.SplitFrom, int(s.Partitions), func(f *msgpack.Fields, parent *uint16) {
+			f.Number(parent, math.MaxUint16)
 		})
 	}
 	if has[partFlow] {
@@ -219,7 +219,7 @@ func (s *Settings) Fields(f *msgpack.Fields) {
 		f.Int64(&s.KeepDeletedMs)
 	}
 	if has[partTagged] {
-		f.Coded(settingsTags.mapOf(s))
+		f.Tagged(settingsTags, s)
 	}
 
 	// Reject a part that the encoder would have left out, so that equal settings always have equal bytes.

@@ -40,34 +40,3 @@ func TestTaggedFieldsFollowThePositionalValues(t *testing.T) {
 		}
 	})
 }
-
-func TestAMapOfTaggedFieldsHasOneEncoding(t *testing.T) {
-	type record struct{ first, third int64 }
-	table := tagTable[record]{
-		1: tagged(func(r *record) *int64 { return &r.first }, (*msgpack.Fields).Int64),
-		3: tagged(func(r *record) *int64 { return &r.third }, (*msgpack.Fields).Int64),
-	}
-	decode := func(text string) (read record, err error) {
-		encoded, err := hex.DecodeString(text)
-		require.NoError(t, err)
-		r := msgpack.NewReader(encoded)
-		table.mapOf(&read).DecodeFrom(&r)
-		return read, r.Finish()
-	}
-
-	for text, want := range map[string]record{"810105": {first: 5}, "810306": {third: 6}, "8201050306": {5, 6}} {
-		w := msgpack.NewWriter()
-		table.mapOf(&want).EncodeTo(w)
-		require.Equal(t, text, hex.EncodeToString(w.Finish()))
-		read, err := decode(text)
-		require.NoError(t, err)
-		require.Equal(t, want, read)
-	}
-	for fault, text := range map[string]string{
-		"empty": "80", "zero value": "810100", "descending": "8203060105", "repeated": "8201050105", "tag 0": "810005",
-		"unused tag": "810205", "later tag": "810405", "truncated": "820105",
-	} {
-		_, err := decode(text)
-		require.Error(t, err, fault)
-	}
-}

@@ -170,16 +170,16 @@ func (q *ScanQuery) Check() error {
 func (q *ScanQuery) Fields(f *msgpack.Fields) {
 	f.Begin(13)
 	f.Record(&q.After)
-	msgpack.Number(f, &q.Limit, ScanMax)
+	f.Number(&q.Limit, ScanMax)
 	f.Bool(&q.Newest)
 	f.Bool(&q.Follow)
 	f.Bool(&q.NoBodies)
-	msgpack.List(f, &q.IDs, ScanMax, func(f *msgpack.Fields, id *[16]byte) { f.Fixed(id[:]) })
-	msgpack.List(f, &q.Seqs, ScanMax, (*msgpack.Fields).Uint64)
+	f.List(&q.IDs, ScanMax, func(f *msgpack.Fields, id *[16]byte) { f.Fixed(id[:]) })
+	f.List(&q.Seqs, ScanMax, (*msgpack.Fields).Uint64)
 	f.Int64(&q.FromMs)
 	f.Int64(&q.UntilMs)
-	msgpack.Number(f, &q.States, math.MaxUint8)
-	msgpack.Number(f, &q.Class, uint64(Received))
+	f.Number(&q.States, math.MaxUint8)
+	f.Number(&q.Class, uint64(Received))
 	f.Int64(&q.DeletedFromMs)
 	f.Int64(&q.DeletedUntilMs)
 }
@@ -200,18 +200,18 @@ func (m *Scanned) Fields(f *msgpack.Fields) {
 	f.Int64(&m.ArrivedMs)
 	f.Int(&m.Bytes)
 	f.Record(&m.Position)
-	msgpack.Optional(f, &m.Trail)
+	f.Optional(&m.Trail)
 }
 
 // Fields implements msgpack.Record. After decoding, the messages share memory with the input.
 func (p *ScanPage) Fields(f *msgpack.Fields) {
 	f.Begin(8)
-	msgpack.Records(f, &p.Messages, ScanMax)
+	f.Records(&p.Messages, ScanMax)
 	f.Record(&p.Next)
 	f.Bool(&p.Done)
 	f.Int(&p.Examined)
 	f.Bool(&p.Incomplete)
-	msgpack.Number(f, &p.Splits, AllSplits)
+	f.Number(&p.Splits, AllSplits)
 	f.Bool(&p.Absent)
 	f.Int64(&p.ErasedUntilMs)
 }

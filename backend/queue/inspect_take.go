@@ -447,10 +447,10 @@ func (t *Take) check() error {
 // Fields implements msgpack.Record.
 func (t *Take) Fields(f *msgpack.Fields) {
 	f.Begin(4)
-	msgpack.Number(f, &t.Action, math.MaxUint8)
-	msgpack.Number(f, &t.States, math.MaxUint8)
+	f.Number(&t.Action, math.MaxUint8)
+	f.Number(&t.States, math.MaxUint8)
 	f.Uint64(&t.lastSegment)
-	msgpack.Records(f, &t.Messages, TakeMax)
+	f.Records(&t.Messages, TakeMax)
 }
 
 // Fields implements msgpack.Record.
@@ -460,7 +460,7 @@ func (c *Chosen) Fields(f *msgpack.Fields) {
 	f.Fixed(c.MessageID[:])
 	c.Target.fields(f)
 	replacementField(f, &c.Replacement)
-	msgpack.Optional(f, &c.spilled)
+	f.Optional(&c.spilled)
 }
 
 // replacementField writes or reads a message that may be nil.
@@ -481,7 +481,7 @@ func replacementField(f *msgpack.Fields, send **Send) {
 func (c *spilledCopy) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Uint64(&c.segment)
-	msgpack.Number(f, &c.index, SegmentMessagesMax-1)
+	f.Number(&c.index, SegmentMessagesMax-1)
 	f.Shared(&c.record, recordBytesMax)
 	f.Int64(&c.bytes)
 }
@@ -491,6 +491,6 @@ func (t *takenMove) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	replacementField(f, &t.replacement)
 	f.Uint64(&t.segment)
-	msgpack.Number(f, &t.index, SegmentMessagesMax-1)
+	f.Number(&t.index, SegmentMessagesMax-1)
 	f.Bool(&t.wasHeader)
 }

@@ -80,7 +80,7 @@ func (c *KeptCut) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Int64(&c.UntilMs)
 	f.Uint64(&c.Partition.Queue)
-	msgpack.Number(f, &c.Partition.Partition, math.MaxUint16)
+	f.Number(&c.Partition.Partition, math.MaxUint16)
 	f.Int64(&c.Offset)
 }
 

@@ -70,7 +70,7 @@ func CompareExclusions(a, b Exclusion) int {
 func (r *ReturnPolicy) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.String(&r.Prefix, NameBytesMax)
-	msgpack.Records(f, &r.Excluded, ExcludedMax)
+	f.Records(&r.Excluded, ExcludedMax)
 }
 
 // Fields implements msgpack.Record.

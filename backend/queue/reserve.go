@@ -63,10 +63,10 @@ const (
 func (r *Reserve) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	f.Uint64(&r.ID)
-	msgpack.Number(f, &r.Step, uint64(ReserveRelease))
+	f.Number(&r.Step, uint64(ReserveRelease))
 	f.Uint64(&r.Claimed)
 	f.Uint64(&r.From)
-	msgpack.Number(f, &r.Count, ReservedMax)
+	f.Number(&r.Count, ReservedMax)
 	f.Int64(&r.VisibilityMs)
 }
 
@@ -88,7 +88,7 @@ type Claim struct {
 func (c *Claim) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Int64(&c.AtMs)
-	msgpack.List(f, &c.Seqs, BatchMax, (*msgpack.Fields).Uint64)
+	f.List(&c.Seqs, BatchMax, (*msgpack.Fields).Uint64)
 }
 
 func (c *Claim) check() error {

@@ -85,22 +85,22 @@ func (m *Fetched) hasCopyID() bool { return m.CopyID != [16]byte{} }
 // Fields implements msgpack.Record. The last three fields are optional.
 func (f *Fetch) Fields(codec *msgpack.Fields) {
 	optional := codec.Begin(4, len(f.DeletedWithCopyID) > 0, f.DelayMs != 0, len(f.RestoredIDs) > 0)
-	msgpack.Records(codec, &f.Messages, BatchMax)
+	codec.Records(&f.Messages, BatchMax)
 	idField := func(codec *msgpack.Fields, id *[16]byte) { codec.Fixed(id[:]) }
-	msgpack.List(codec, &f.DeletedWithoutCopyID, fetchIDsMax, idField)
-	msgpack.List(codec, &f.Lookups, BatchMax, idField)
-	msgpack.List(codec, &f.Released, BatchMax, func(codec *msgpack.Fields, r *ReleasedGroup) {
+	codec.List(&f.DeletedWithoutCopyID, fetchIDsMax, idField)
+	codec.List(&f.Lookups, BatchMax, idField)
+	codec.List(&f.Released, BatchMax, func(codec *msgpack.Fields, r *ReleasedGroup) {
 		codec.String(&r.Group, NameBytesMax)
 		codec.Uint64(&r.Through)
 	})
 	if optional > 0 {
-		msgpack.List(codec, &f.DeletedWithCopyID, fetchIDsMax, idField)
+		codec.List(&f.DeletedWithCopyID, fetchIDsMax, idField)
 	}
 	if optional > 1 {
 		codec.Int64(&f.DelayMs)
 	}
 	if optional > 2 {
-		msgpack.List(codec, &f.RestoredIDs, fetchIDsMax, idField)
+		codec.List(&f.RestoredIDs, fetchIDsMax, idField)
 	}
 }
 

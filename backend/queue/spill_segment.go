@@ -118,18 +118,18 @@ func (d *segmentDetails) Fields(f *msgpack.Fields) {
 	f.Uint64(&d.first.seq)
 	pinsField(f, &d.pins)
 	if optional > 0 {
-		msgpack.Optional(f, &d.division)
+		f.Optional(&d.division)
 	}
 	if optional > 1 {
-		msgpack.Pointer(f, &d.purge)
+		f.Pointer(&d.purge)
 	}
 }
 
 func pinsField(f *msgpack.Fields, pins *[]pin) {
-	msgpack.List(f, pins, SegmentMessagesMax, func(f *msgpack.Fields, p *pin) {
+	f.List(pins, SegmentMessagesMax, func(f *msgpack.Fields, p *pin) {
 		f.Begin(3)
 		f.Uint64(&p.segment)
-		msgpack.Number(f, &p.messages, SegmentMessagesMax)
+		f.Number(&p.messages, SegmentMessagesMax)
 		f.Int64(&p.bytes)
 	})
 }

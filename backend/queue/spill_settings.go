@@ -105,8 +105,8 @@ func (s *pastSettings) applyDelays(m *message) {
 // Fields writes or reads the changes.
 func (s *pastSettings) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Records(f, &s.horizons, pastSettingsMax)
-	msgpack.Records(f, &s.delays, pastSettingsMax)
+	f.Records(&s.horizons, pastSettingsMax)
+	f.Records(&s.delays, pastSettingsMax)
 }
 
 // Fields writes or reads the horizon.

@@ -246,7 +246,7 @@ func (plan *SplitPlan) Divide(readRecords RecordReader, use func(Command) error)
 func (c *Divide) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Uint64(&c.segment)
-	msgpack.Number(f, &c.splits, math.MaxUint16)
+	f.Number(&c.splits, math.MaxUint16)
 	f.Uint64(&c.removedHash)
 	f.Record(&c.division)
 }

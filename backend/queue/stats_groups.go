@@ -204,7 +204,7 @@ func (g *GroupStats) Fields(f *msgpack.Fields) {
 	f.Int(&g.InFlight)
 	f.Uint64(&g.Blocker)
 	f.Int64(&g.BlockedUntilMs)
-	msgpack.Number(f, &g.Receives, math.MaxUint32)
+	f.Number(&g.Receives, math.MaxUint32)
 	f.Int64(&g.SpentMs)
 	f.Bool(&g.Noisy)
 }

@@ -67,7 +67,7 @@ func (t *Trail) Fields(f *msgpack.Fields) {
 	f.Record(&t.Cause)
 	f.Bool(&t.Replayed)
 	if optional > 0 {
-		msgpack.Pointer(f, &t.Deletion)
+		f.Pointer(&t.Deletion)
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *State) Fields(f *msgpack.Fields) {
 	}
 	f.String(&s.VIP, idBytesMax)
 	f.String(&s.ID, idBytesMax)
-	msgpack.Number(f, &s.Priority, uint64(Secondary))
+	f.Number(&s.Priority, uint64(Secondary))
 	if f.Reads() && s.Priority != Primary && s.Priority != Secondary {
 		f.Fail(fmt.Errorf("balancer state has priority %d, want %d or %d", s.Priority, Primary, Secondary))
 	}

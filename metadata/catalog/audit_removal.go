@@ -1,7 +1,7 @@
 package catalog
 
 import (
-	"fmt"
+	"uuid"
 
 	"chasqui/node/msgpack"
 )
@@ -40,9 +40,7 @@ func (r *Removal) Describe() (name string, changed map[string]string) {
 	if r.DeadLetter {
 		name = "DeadLetterMessage"
 	}
-	id := r.MessageID
-	uuid := fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
-	return name, map[string]string{"messageId": uuid}
+	return name, map[string]string{"messageId": uuid.UUID(r.MessageID).String()}
 }
 
 // noteRemoval executes KindNoteRemoval. It only advances the catalog's version. Its caller, Apply, then records an

@@ -60,17 +60,17 @@ func (b *Backups) Fields(f *msgpack.Fields) {
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.RestoredID)
 	f.Int64(&b.RestoredMs)
-	msgpack.Number(f, &b.RestoredIdentityCount, math.MaxInt32)
+	f.Number(&b.RestoredIdentityCount, math.MaxInt32)
 	f.Bytes(&b.FilledQueues, filledBytesMax)
 	f.Bool(&b.Restoring)
 	if optional > 0 {
 		f.Record(&b.Turns)
 	}
 	if optional > 1 {
-		msgpack.List(f, &b.Written, writtenBackupsMax, func(f *msgpack.Fields, w *WrittenBackup) { f.Record(w) })
+		f.List(&b.Written, writtenBackupsMax, func(f *msgpack.Fields, w *WrittenBackup) { f.Record(w) })
 	}
 	if optional > 2 {
-		msgpack.List(f, &b.Reports, BackupReportsMax, func(f *msgpack.Fields, r *BackupReport) { f.Record(r) })
+		f.List(&b.Reports, BackupReportsMax, func(f *msgpack.Fields, r *BackupReport) { f.Record(r) })
 	}
 	if optional > 3 {
 		f.Record(&b.Keyring)
@@ -150,11 +150,11 @@ func (n *BackupNote) turnID() uint64 { return n.Backup }
 func (n *BackupNote) Fields(f *msgpack.Fields) {
 	optional := f.Begin(6, n.IfVersion != 0, n.Destination != DestinationTimes{}, n.Report != BackupReport{}, n.Lost,
 		len(n.Fingerprints) > 0, n.CarriesKeyring, n.Step == PassphraseChanged)
-	msgpack.Number(f, &n.Step, uint64(KeyActivated))
+	f.Number(&n.Step, uint64(KeyActivated))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
-	msgpack.Number(f, &n.FirstIndex, math.MaxInt32)
-	msgpack.Pointers(f, &n.Identities, NotedIdentitiesMax)
+	f.Number(&n.FirstIndex, math.MaxInt32)
+	f.Pointers(&n.Identities, NotedIdentitiesMax)
 	f.Bytes(&n.FilledQueues, filledBytesMax)
 	if optional > 0 {
 		f.Uint64(&n.IfVersion)

@@ -43,8 +43,8 @@ func (b *ImportedFields) Fields(f *msgpack.Fields) {
 	f.Bool(&b.DedupPerGroup)
 	f.Record(&b.SuspendedURLs)
 	if optional > 0 {
-		msgpack.List(f, &b.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
-			msgpack.Number(f, partition, PartitionsMax-1)
+		f.List(&b.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
+			f.Number(partition, PartitionsMax-1)
 		})
 	}
 	if optional > 1 {

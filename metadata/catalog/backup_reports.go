@@ -78,7 +78,7 @@ func (r *BackupReport) Fields(f *msgpack.Fields) {
 	f.Int64(&r.SeenMs)
 	f.Int64(&r.LostMs)
 	if optional > 0 {
-		msgpack.Number(f, &r.Invalidation, uint64(InvalidatedByNewSeries))
+		f.Number(&r.Invalidation, uint64(InvalidatedByNewSeries))
 	}
 }
 

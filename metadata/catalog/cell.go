@@ -269,16 +269,16 @@ func (c *Cell) validate() error {
 func (c *Cell) Fields(f *msgpack.Fields) {
 	optional := f.Begin(6, len(c.AddedSlots) > 0, c.UsableAdded > 0)
 	f.String(&c.ID, HostIDBytesMax)
-	msgpack.Number(f, &c.FirstSlot, SlotNumbersMax)
-	msgpack.Number(f, &c.InitialSlots, SlotsMax)
-	msgpack.List(f, &c.Managers, ReplicasMax, memberFields)
-	msgpack.Number(f, &c.State, uint64(CellRemoved))
+	f.Number(&c.FirstSlot, SlotNumbersMax)
+	f.Number(&c.InitialSlots, SlotsMax)
+	f.List(&c.Managers, ReplicasMax, memberFields)
+	f.Number(&c.State, uint64(CellRemoved))
 	f.Bool(&c.Bootstrapped)
 	if optional > 0 {
-		msgpack.List(f, &c.AddedSlots, SlotsMax, slotNumber)
+		f.List(&c.AddedSlots, SlotsMax, slotNumber)
 	}
 	if optional > 1 {
-		msgpack.Number(f, &c.UsableAdded, uint64(len(c.AddedSlots)))
+		f.Number(&c.UsableAdded, uint64(len(c.AddedSlots)))
 	}
 }
 
@@ -293,14 +293,14 @@ func memberFields(f *msgpack.Fields, m *replicas.Member) {
 func (c *CellChange) Fields(f *msgpack.Fields) {
 	optional := f.Begin(4, c.TotalSlots > 0, c.UsableAdded > 0, c.Lost)
 	f.String(&c.ID, HostIDBytesMax)
-	msgpack.Number(f, &c.From, uint64(CellRemoved))
-	msgpack.Number(f, &c.To, uint64(CellRemoved))
+	f.Number(&c.From, uint64(CellRemoved))
+	f.Number(&c.To, uint64(CellRemoved))
 	f.Bool(&c.Force)
 	if optional > 0 {
-		msgpack.Number(f, &c.TotalSlots, math.MaxUint16)
+		f.Number(&c.TotalSlots, math.MaxUint16)
 	}
 	if optional > 1 {
-		msgpack.Number(f, &c.UsableAdded, SlotsMax)
+		f.Number(&c.UsableAdded, SlotsMax)
 	}
 	if optional > 2 {
 		f.Bool(&c.Lost)

@@ -277,13 +277,13 @@ func (c *Command) Fields(f *msgpack.Fields) {
 	version, count := c.headerFields(f)
 
 	// The shared fields. f.When encodes a record only if its condition holds, and otherwise an empty placeholder.
-	msgpack.Number(f, &c.Kind, math.MaxUint8)
+	f.Number(&c.Kind, math.MaxUint8)
 	f.Fixed(c.RequestID[:])
 	f.String(&c.Account, AccountBytesMax)
 	f.String(&c.Name, NameBytesMax)
 	f.Record(&c.Patch)
 	stringMap(f, &c.Tags, TagsMax, tagKeyBytesMax, tagValueBytesMax)
-	msgpack.Strings(f, &c.RemoveTags, TagsMax, tagKeyBytesMax)
+	f.Strings(&c.RemoveTags, TagsMax, tagKeyBytesMax)
 	f.When(c.Kind == KindCreateQueue || c.Kind == KindImportQueue, (*receiptKey)(&c.ReceiptKey))
 	f.Int64(&c.CooldownMs)
 	f.When(c.Kind == KindRegisterHost, &c.Host)
@@ -311,7 +311,7 @@ func (c *Command) Fields(f *msgpack.Fields) {
 	}
 
 	if hasActor {
-		msgpack.Pointer(f, &c.Actor)
+		f.Pointer(&c.Actor)
 		f.Uint64(&c.LoggedUpTo)
 	}
 }

@@ -282,13 +282,13 @@ func (t *Tombstone) Fields(f *msgpack.Fields) {
 	// Encoding always writes tombstoneFields. When decoding, the number of fields shows the format.
 	switch fields := f.Len(tombstoneFields, oldestTombstoneFields); fields {
 	case tombstoneFields:
-		msgpack.Pointer(f, &t.Queue)
+		f.Pointer(&t.Queue)
 	case oldestTombstoneFields:
 		t.Queue = new(Queue)
 		f.Uint64(&t.Queue.ID)
 		f.String(&t.Queue.Account, AccountBytesMax)
 		f.String(&t.Queue.Name, NameBytesMax)
-		msgpack.List(f, &t.Queue.Slots, PartitionsMax, slotNumber)
+		f.List(&t.Queue.Slots, PartitionsMax, slotNumber)
 	default:
 		f.Fail(fmt.Errorf("tombstone has %d fields, %d expected", fields, tombstoneFields))
 	}

@@ -72,8 +72,8 @@ func (a Assignment) equal(b Assignment) bool {
 
 // Fields implements msgpack.Record, as a list of lists.
 func (a *Assignment) Fields(f *msgpack.Fields) {
-	msgpack.List(f, a, SlotNumbersMax, func(f *msgpack.Fields, hosts *[]string) {
-		msgpack.Strings(f, hosts, ReplicasMax, HostIDBytesMax)
+	f.List(a, SlotNumbersMax, func(f *msgpack.Fields, hosts *[]string) {
+		f.Strings(hosts, ReplicasMax, HostIDBytesMax)
 	})
 }
 

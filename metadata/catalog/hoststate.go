@@ -53,7 +53,7 @@ const removedHostsMax = 1024
 func (h *HostState) Fields(f *msgpack.Fields) {
 	f.Begin(5)
 	f.String(&h.HostID, HostIDBytesMax)
-	msgpack.Number(f, &h.State, uint64(Removed))
+	f.Number(&h.State, uint64(Removed))
 	f.Uint64(&h.Boot)
 	f.Uint64(&h.Incarnation)
 	f.Uint64(&h.Version)

@@ -67,7 +67,7 @@ func (c *Caps) Fields(f *msgpack.Fields) {
 	f.Int64(&c.Bytes)
 	f.Int64(&c.QueueBytes)
 	names := slices.Sorted(maps.Keys(c.Queues))
-	msgpack.List(f, &names, QueueCapsMax, func(f *msgpack.Fields, name *string) {
+	f.List(&names, QueueCapsMax, func(f *msgpack.Fields, name *string) {
 		f.Begin(2)
 		f.String(name, capQueueNameBytesMax)
 		// When encoding, this is the value to write. When decoding, f overwrites it, and it is then stored in the map.

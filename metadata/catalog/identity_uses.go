@@ -79,7 +79,7 @@ type KeyUse struct {
 func (u *KeyUse) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Record(&u.KeyUseID)
-	msgpack.Strings(f, &u.Actions, useActionsMax, useTextBytesMax)
+	f.Strings(&u.Actions, useActionsMax, useTextBytesMax)
 	f.Int64(&u.FirstMs)
 	f.Int64(&u.LastMs)
 }

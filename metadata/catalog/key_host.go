@@ -95,7 +95,7 @@ func (k *HostKey) Fields(f *msgpack.Fields) {
 	f.Uint64(&k.Version)
 	f.String(&k.Certificate, HostIDBytesMax)
 	if optional > 0 {
-		msgpack.List(f, &k.KeptSecrets, keptSecretsMax, func(f *msgpack.Fields, secret *[]byte) {
+		f.List(&k.KeptSecrets, keptSecretsMax, func(f *msgpack.Fields, secret *[]byte) {
 			f.Bytes(secret, secretBytes)
 		})
 	}

@@ -50,7 +50,7 @@ var kinds = map[Kind]kindHandlers{
 		apply: func(s *Catalog, c *Command) *Result { return s.assignSlots(c.Assignment, c.Ring) },
 	},
 	KindNoteProcesses: {
-		field: func(f *msgpack.Fields, c *Command) { msgpack.Records(f, &c.Processes, HostsMax) },
+		field: func(f *msgpack.Fields, c *Command) { f.Records(&c.Processes, HostsMax) },
 		validate: func(c *Command) error {
 			if len(c.Processes) > HostsMax {
 				return fmt.Errorf("%d processes, at most %d", len(c.Processes), HostsMax)
@@ -129,7 +129,7 @@ var kinds = map[Kind]kindHandlers{
 		validate: (*Command).validateTimeJump, apply: (*Catalog).extendRestoreWindows,
 	},
 	KindNoteKeyUses: {
-		field:    func(f *msgpack.Fields, c *Command) { msgpack.Records(f, &c.KeyUses, NotedUsesMax) },
+		field:    func(f *msgpack.Fields, c *Command) { f.Records(&c.KeyUses, NotedUsesMax) },
 		validate: (*Command).validateKeyUses, apply: (*Catalog).noteKeyUses,
 	},
 	KindFinishImport: {
@@ -147,7 +147,7 @@ func noField(f *msgpack.Fields, _ *Command) {
 }
 
 func identityField(f *msgpack.Fields, c *Command)  { f.Record(&c.Identity) }
-func hostKeysField(f *msgpack.Fields, c *Command)  { msgpack.Records(f, &c.HostKeys, HostKeysMax) }
+func hostKeysField(f *msgpack.Fields, c *Command)  { f.Records(&c.HostKeys, HostKeysMax) }
 func migrationField(f *msgpack.Fields, c *Command) { f.Record(&c.Migration) }
 func validateMigration(c *Command) error           { return c.Migration.validate(c.Kind) }
 func changeField(f *msgpack.Fields, c *Command)    { f.Record(&c.Change) }

@@ -174,7 +174,7 @@ func (m *Migration) Fields(f *msgpack.Fields) {
 	f.Uint64(&m.QueueID)
 	f.String(&m.Account, AccountBytesMax)
 	f.String(&m.Name, NameBytesMax)
-	msgpack.Number(f, &m.Partition, PartitionsMax-1)
+	f.Number(&m.Partition, PartitionsMax-1)
 	slotNumber(f, &m.From)
 	slotNumber(f, &m.To)
 	f.String(&m.Reason, reasonBytesMax)

@@ -201,7 +201,7 @@ func (p *Patch) Fields(f *msgpack.Fields) {
 		indexes = make([]int, n/2) // placeholders: the loop reads the real indexes
 	}
 	for _, i := range indexes {
-		msgpack.Number(f, &i, uint64(len(attributeTable)-1))
+		f.Number(&i, uint64(len(attributeTable)-1))
 		if f.Err() != nil {
 			return
 		}

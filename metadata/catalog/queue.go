@@ -114,7 +114,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	f.Uint64(&q.Version)
 	f.Bool(&q.FIFO)
 	f.Bool(&q.DedupPerGroup)
-	msgpack.List(f, &q.Slots, PartitionsMax, slotNumber)
+	f.List(&q.Slots, PartitionsMax, slotNumber)
 	f.Fixed(q.ReceiptKey[:])
 	f.Int64(&q.PurgedMs)
 	if optional > 0 {
@@ -126,8 +126,8 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	if optional > 2 {
 		f.Uint64(&q.PlacementVersion)
 		f.Uint64(&q.AsOf)
-		msgpack.List(f, &q.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
-			msgpack.Number(f, partition, PartitionsMax-1)
+		f.List(&q.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
+			f.Number(partition, PartitionsMax-1)
 		})
 	}
 	if optional > 5 { // the five optional fields above come first
@@ -137,7 +137,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 		f.Record(&q.SuspendedURLs)
 	}
 	if optional > 9 {
-		msgpack.List(f, &q.SequenceBases, PartitionsMax, (*msgpack.Fields).Uint64)
+		f.List(&q.SequenceBases, PartitionsMax, (*msgpack.Fields).Uint64)
 	}
 	if optional > 10 {
 		f.Int64(&q.DedupScopeFromMs)
@@ -145,7 +145,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 }
 
 // slotNumber encodes or decodes the number of a slot.
-func slotNumber(f *msgpack.Fields, slot *uint16) { msgpack.Number(f, slot, SlotNumbersMax-1) }
+func slotNumber(f *msgpack.Fields, slot *uint16) { f.Number(slot, SlotNumbersMax-1) }
 
 // stringMap encodes or decodes a map of up to limit entries as a list: key, value, key, value, sorted by key.
 func stringMap(f *msgpack.Fields, m *map[string]string, limit, keyBytesMax, valueBytesMax int) {

@@ -102,8 +102,8 @@ const (
 // Fields implements msgpack.Record.
 func (r *Result) Fields(f *msgpack.Fields) {
 	f.Begin(4)
-	msgpack.Number(f, &r.Code, uint64(codeMax))
-	msgpack.Optional(f, &r.Queue)
+	f.Number(&r.Code, uint64(codeMax))
+	f.Optional(&r.Queue)
 	f.String(&r.Attribute, NameBytesMax)
 	f.Cut(&r.Detail, detailBytesMax)
 }

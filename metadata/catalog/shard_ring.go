@@ -150,8 +150,8 @@ func (r *Ring) validate() error {
 // Fields implements msgpack.Record.
 func (r *Ring) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.List(f, &r.Shards, ShardsMax, func(f *msgpack.Fields, members *[]replicas.Member) {
-		msgpack.List(f, members, ReplicasMax, memberFields)
+	f.List(&r.Shards, ShardsMax, func(f *msgpack.Fields, members *[]replicas.Member) {
+		f.List(members, ReplicasMax, memberFields)
 	})
 	f.Bytes(&r.Buckets, bucketsMax)
 }

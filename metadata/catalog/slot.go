@@ -217,17 +217,17 @@ func (s *Slot) settle(change *SlotChange) (rejection *Result) {
 func (r *Replica) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	f.String(&r.HostID, HostIDBytesMax)
-	msgpack.Number(f, &r.Number, math.MaxUint32)
+	f.Number(&r.Number, math.MaxUint32)
 	f.Uint64(&r.Incarnation)
 }
 
 // Fields implements msgpack.Record.
 func (s *SlotChange) Fields(f *msgpack.Fields) {
 	optional := f.Begin(4, s.SecondAdd != Replica{})
-	msgpack.Number(f, &s.Slot, math.MaxUint16)
+	f.Number(&s.Slot, math.MaxUint16)
 	f.Record(&s.Add)
 	f.Record(&s.Remove)
-	msgpack.Records(f, &s.Replicas, ReplicasMax)
+	f.Records(&s.Replicas, ReplicasMax)
 	if optional > 0 {
 		f.Record(&s.SecondAdd)
 	}

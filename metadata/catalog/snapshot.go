@@ -513,5 +513,5 @@ func (r *resultRecord) Fields(f *msgpack.Fields) {
 	f.Fixed(r.id[:])
 	f.Uint64(&r.number)
 	f.Int64(&r.appliedMs)
-	msgpack.Pointer(f, &r.result)
+	f.Pointer(&r.result)
 }

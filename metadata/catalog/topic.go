@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"uuid"
 )
 
 // This file stores SNS topics and their subscriptions as queue records. Their names begin with "~", which SQS does not
@@ -56,7 +57,7 @@ func SubscriptionID(id [16]byte, http bool) string {
 	}
 	id[6] = id[6]&0x0f | uuidVersionRandom<<4 // the UUID's version
 	id[8] = id[8]&0x3f | 0x80                 // the UUID's variant
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+	return uuid.UUID(id).String()
 }
 
 // IsGuessableID reports whether the ID of a subscription is not a random UUID, and therefore cannot serve as a secret.

@@ -37,7 +37,7 @@ type VIPs struct {
 func (v *VIPs) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Uint64(&v.Version)
-	msgpack.List(f, &v.List, VIPsMax, func(f *msgpack.Fields, vip *VIP) {
+	f.List(&v.List, VIPsMax, func(f *msgpack.Fields, vip *VIP) {
 		f.Begin(4)
 		f.String(&vip.Address, AddressBytesMax)
 		f.String(&vip.Zone, ZoneBytesMax)

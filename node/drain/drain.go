@@ -32,8 +32,8 @@ type State struct {
 // Fields implements msgpack.Record.
 func (s *State) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Number(f, &s.Connections, math.MaxInt32)
-	msgpack.Strings(f, &s.Kept, keptMax, textBytesMax)
+	f.Number(&s.Connections, math.MaxInt32)
+	f.Strings(&s.Kept, keptMax, textBytesMax)
 }
 
 // request says whether the host is to drain.

@@ -27,7 +27,7 @@ func (p *Problems) Fields(f *msgpack.Fields) {
 	problems := slices.DeleteFunc(health.Shorten(*p, health.ProblemsMax), func(one health.Problem) bool {
 		return !one.Code.Unhealthy() && !f.ReaderKnows(one.Code.Level())
 	})
-	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
+	f.List(&problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
 		optional := f.Begin(4, !problem.Details.IsZero())
 		f.Cut((*string)(&problem.Code), codeMax)
 		f.Cut(&problem.Subject, health.SubjectMax)
@@ -44,9 +44,9 @@ func (p *Problems) Fields(f *msgpack.Fields) {
 
 func detailsFields(f *msgpack.Fields, d *health.Details) {
 	optional := f.Begin(5, d.Loss != nil)
-	msgpack.Number(f, &d.Failure.Share, uint64(health.ShareAll))
+	f.Number(&d.Failure.Share, uint64(health.ShareAll))
 	f.Cut(&d.Failure.Cause, health.TextMax)
-	msgpack.List(f, &d.Hosts, hostsMax, func(f *msgpack.Fields, id *string) { f.Cut(id, textMax) })
+	f.List(&d.Hosts, hostsMax, func(f *msgpack.Fields, id *string) { f.Cut(id, textMax) })
 	f.Cut(&d.Link.From, textMax)
 	f.Cut(&d.Link.To, textMax)
 	if optional > 0 {
@@ -59,11 +59,11 @@ func detailsFields(f *msgpack.Fields, d *health.Details) {
 
 func lossFields(f *msgpack.Fields, l *health.Loss) {
 	f.Begin(7)
-	msgpack.Number(f, &l.Slot, math.MaxUint16)
+	f.Number(&l.Slot, math.MaxUint16)
 	f.Int(&l.Messages)
 	f.Int(&l.Delayed)
 	f.Int64(&l.OldestMs)
 	f.Int64(&l.NewestMs)
 	f.Bool(&l.Incomplete)
-	msgpack.List(f, &l.Notes, hostsMax, func(f *msgpack.Fields, note *string) { f.Cut(note, health.TextMax) })
+	f.List(&l.Notes, hostsMax, func(f *msgpack.Fields, note *string) { f.Cut(note, health.TextMax) })
 }

@@ -35,7 +35,7 @@ func (v *Vitals) Fields(f *msgpack.Fields) {
 	f.Int64(&v.MemoryMax)
 	f.Int(&v.Level)
 	if later > 0 {
-		msgpack.Number(f, &v.Busy, 100)
+		f.Number(&v.Busy, 100)
 	}
 	if later > 1 {
 		f.Cut(&v.BootID, textMax)

@@ -32,7 +32,7 @@ func TestLimitsOfFields(t *testing.T) {
 		{"too many fields", list, func(f *msgpack.Fields) { f.Begin(1) }, "limit"},
 		{"too long a list", list, func(f *msgpack.Fields) { f.Len(0, 1) }, "limit"},
 		{"too large a number", func(f *msgpack.Fields) { f.Int(&nine) }, func(f *msgpack.Fields) {
-			msgpack.Number(f, &nine, 8)
+			f.Number(&nine, 8)
 		}, "integer 9, the limit is 8"},
 		{"too long a text", func(f *msgpack.Fields) { f.String(&text, 3) }, func(f *msgpack.Fields) {
 			f.String(&text, 2)
@@ -119,7 +119,7 @@ func TestValuesOfFields(t *testing.T) {
 			f.Cut(&v.text, 4)
 			f.Duration(&v.age, time.Second)
 			f.Time(&v.at)
-			msgpack.Optional(f, &v.of)
+			f.Optional(&v.of)
 		}
 	}
 	var out values

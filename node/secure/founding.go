@@ -488,7 +488,7 @@ func (a *foundingStatus) Fields(f *msgpack.Fields) {
 	f.String(&a.ID, textBytesMax)
 	f.Bytes(&a.Proof, secretBytesMax)
 	f.String(&a.Founders, foundersMax*textBytesMax)
-	msgpack.List(f, &a.Confirmed, KnownMax, pin)
+	f.List(&a.Confirmed, KnownMax, pin)
 	f.Bool(&a.Over)
 	f.Bytes(&a.Shared, sharedBytesMax)
 	if later > 0 {

@@ -88,7 +88,7 @@ type Admission struct {
 // Fields implements msgpack.Record.
 func (a *Admission) Fields(f *msgpack.Fields) {
 	later := f.Begin(3, a.Removed != 0)
-	msgpack.Number(f, &a.Verdict, uint64(NeedsNewKey))
+	f.Number(&a.Verdict, uint64(NeedsNewKey))
 	f.Cut(&a.Reason, textBytesMax)
 	f.Record(&a.Known)
 	if later > 0 {

@@ -65,8 +65,8 @@ func (k *Known) Has(key *Key) bool {
 func (k *Known) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	f.Uint64(&k.Version)
-	msgpack.List(f, &k.Pins, KnownMax, pin)
-	msgpack.Strings(f, &k.Revoked, KnownMax, textBytesMax)
+	f.List(&k.Pins, KnownMax, pin)
+	f.Strings(&k.Revoked, KnownMax, textBytesMax)
 	f.Bytes(&k.Joined, secretBytesMax)
 }
 

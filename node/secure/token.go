@@ -95,5 +95,5 @@ func (t *Token) Fields(f *msgpack.Fields) {
 	f.String(&t.Role, textBytesMax)
 	f.String(&t.Address, textBytesMax)
 	f.Bytes(&t.Secret, secretBytesMax)
-	msgpack.List(f, &t.Metadata, KnownMax, pin)
+	f.List(&t.Metadata, KnownMax, pin)
 }

@@ -68,7 +68,7 @@ func (s *Setup) Fields(f *msgpack.Fields) {
 	f.Bool(&s.NeedsKey)
 	f.Bool(&s.BehindHTTPProxy)
 	f.Bool(&s.HasKeyring)
-	msgpack.Number(f, &s.Console, math.MaxUint8)
+	f.Number(&s.Console, math.MaxUint8)
 }
 
 // Serve makes server answer the question. describe may be called concurrently.
