@@ -49,8 +49,8 @@ func statuses(t *testing.T, conn net.Conn) []int {
 	for r := bufio.NewReader(conn); ; {
 		response, err := http.ReadResponse(r, nil)
 		if err != nil {
-			var timeout net.Error
-			require.False(t, errors.As(err, &timeout) && timeout.Timeout(), "neither an answer nor an end after %v", all)
+			timeout, ok := errors.AsType[net.Error](err)
+			require.False(t, ok && timeout.Timeout(), "neither an answer nor an end after %v", all)
 			return all
 		}
 		_, err = io.Copy(io.Discard, response.Body)
@@ -241,8 +241,8 @@ func badConnections() []badInput {
 		"TLS": func(t *testing.T, b *bystander) {
 			err := tls.Client(dial(t, b.cluster.Endpoint), &tls.Config{ServerName: "sqs"}).HandshakeContext(t.Context())
 			require.Error(t, err)
-			var timeout net.Error
-			require.False(t, errors.As(err, &timeout) && timeout.Timeout(), "the connection hangs")
+			timeout, ok := errors.AsType[net.Error](err)
+			require.False(t, ok && timeout.Timeout(), "the connection hangs")
 		},
 	}
 	var all []badInput
@@ -262,8 +262,8 @@ func flood(t *testing.T, b *bystander, beginning, again string) {
 	require.NoError(t, err)
 	for sent := 0; ; sent += len(again) {
 		if _, err := io.WriteString(conn, again); err != nil {
-			var timeout net.Error
-			require.False(t, errors.As(err, &timeout) && timeout.Timeout(), "the server holds the connection")
+			timeout, ok := errors.AsType[net.Error](err)
+			require.False(t, ok && timeout.Timeout(), "the server holds the connection")
 			return
 		}
 		require.Less(t, sent, bodyMax+networkBuffers, "the server takes everything")

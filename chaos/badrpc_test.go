@@ -80,8 +80,8 @@ func badRPCs() []badInput {
 				_, err := io.WriteString(conn, c.bytes)
 				require.NoError(t, err)
 				_, err = io.Copy(io.Discard, conn)
-				var timeout net.Error
-				require.False(t, errors.As(err, &timeout) && timeout.Timeout(), "%s holds the connection", id)
+				timeout, ok := errors.AsType[net.Error](err)
+				require.False(t, ok && timeout.Timeout(), "%s holds the connection", id)
 			})
 		}})
 	}

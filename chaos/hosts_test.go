@@ -22,8 +22,8 @@ import (
 func command(t *testing.T, c *procs.Cluster, words ...string) string {
 	t.Helper()
 	output, err := exec.Command(binary, append(words, "--data", c.Dir)...).Output()
-	var failed *exec.ExitError
-	if errors.As(err, &failed) && words[0] != "status" { // whose code says that something is wrong
+	failed, ok := errors.AsType[*exec.ExitError](err)
+	if ok && words[0] != "status" { // whose code says that something is wrong
 		t.Fatalf("chasqui %s: %v: %s", strings.Join(words, " "), err, failed.Stderr)
 	}
 	return string(output)

@@ -272,8 +272,7 @@ func (d *drill) useSession(session aws.Credentials) error {
 }
 
 func errorCode(err error) string {
-	var refusal smithy.APIError
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[smithy.APIError](err); ok {
 		return refusal.ErrorCode()
 	}
 	return fmt.Sprint(err)

@@ -45,7 +45,7 @@ func walkTree() (*tree, error) {
 		return nil, err
 	}
 	skip := map[string]bool{".git": true}
-	for _, line := range strings.Fields(string(ignored)) {
+	for line := range strings.FieldsSeq(string(ignored)) {
 		skip[strings.Trim(line, "/")] = true
 	}
 	tr := &tree{files: map[string]bool{}, names: map[string]bool{}, words: map[string]bool{}}
@@ -221,7 +221,7 @@ func (tr *tree) has(name string) bool {
 // code returns the code spans and blocks of a document, in which commands stand.
 func code(text string) string {
 	var b strings.Builder
-	for _, line := range strings.Split(text, "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		if strings.HasPrefix(line, "    ") {
 			b.WriteString(line + "\n")
 		}

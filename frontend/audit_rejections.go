@@ -93,8 +93,7 @@ func (s *Server) auditRejection(r *http.Request, c *caller, action *protocol.Act
 	if !apiErr.Kind.Sender { // the server has failed, which is not a rejection
 		return
 	}
-	var authErr *auth.Error
-	failedAuth := errors.As(err, &authErr)
+	_, failedAuth := errors.AsType[*auth.Error](err)
 	changesQueue := action != nil && action.Priority == protocol.PriorityAdministration && !isReadOnly(action)
 	reason := apierror.Reason(err) // "" unless the error carries a reason for the audit log, as few do
 	isAudited := failedAuth || changesQueue || c.setsSchedule() || reason != ""

@@ -182,8 +182,8 @@ func (s *Server) authorizeGetURL(ctx context.Context, c *caller, request protoco
 		return err
 	}
 	err = s.authorizeRequest(c, record)
-	var apiErr *apierror.Error
-	if errors.As(err, &apiErr) && apiErr.Kind == apierror.AccessDenied && account != c.account {
+	apiErr, ok := errors.AsType[*apierror.Error](err)
+	if ok && apiErr.Kind == apierror.AccessDenied && account != c.account {
 		return errQueueDoesNotExist // do not reveal which queues another account has
 	}
 	return err

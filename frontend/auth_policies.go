@@ -47,12 +47,12 @@ func (s *Server) reauthorize(c *caller, record *catalog.Queue) error {
 
 // isIdentityError reports whether err may be caused by a stale cache of access keys, users or their policies.
 func isIdentityError(err error) bool {
-	var authErr *auth.Error
-	if errors.As(err, &authErr) && authErr.Kind == auth.UnknownKey {
+	authErr, ok := errors.AsType[*auth.Error](err)
+	if ok && authErr.Kind == auth.UnknownKey {
 		return true
 	}
-	var apiErr *apierror.Error
-	return errors.As(err, &apiErr) && apiErr.Kind == apierror.AccessDenied
+	apiErr, ok := errors.AsType[*apierror.Error](err)
+	return ok && apiErr.Kind == apierror.AccessDenied
 }
 
 // authorize returns an error if the policies deny the caller an action on a queue. Before it denies, it refreshes the

@@ -20,8 +20,8 @@ func TestBotocore(t *testing.T) {
 	_, endpoint := newSDK(t)
 	// #nosec G204 -- the interpreter is the developer's choice
 	output, err := exec.CommandContext(t.Context(), python, "testdata/botocore/query.py", endpoint).CombinedOutput()
-	var ended *exec.ExitError
-	absent := errors.Is(err, exec.ErrNotFound) || errors.As(err, &ended) && ended.ExitCode() == 77
+	ended, ok := errors.AsType[*exec.ExitError](err)
+	absent := errors.Is(err, exec.ErrNotFound) || ok && ended.ExitCode() == 77
 	if absent && !required {
 		t.Skipf("no botocore that speaks the Query protocol: %v %s", err, output)
 	}

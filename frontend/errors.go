@@ -299,12 +299,11 @@ func notDone(err error) *apierror.Error {
 	if errors.Is(err, partitions.ErrRestoring) {
 		return apierror.NotCarriedOut("The request was not carried out: a backup is being restored. Try again later.")
 	}
-	var levelErr *metadata.LevelError // the feature waits for a rolling upgrade to finish
-	if errors.As(err, &levelErr) {
+	if levelErr, ok := errors.AsType[*metadata.LevelError](err); ok {
 		return apierror.NotCarriedOut("The request was not carried out: " + levelErr.Error() + ".")
 	}
-	var remote *rpc.RemoteError
-	if errors.As(err, &remote) && remote.Code == rpc.CodeOverloaded {
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	if ok && remote.Code == rpc.CodeOverloaded {
 		return apierror.NotCarriedOut("The request was not carried out: " + remote.Message + ". Try again later.")
 	}
 	return apierror.ErrNotDone

@@ -121,8 +121,7 @@ func (s *Server) logRequest(ctx context.Context, state *requestState, nameQueue 
 			attributes = append(attributes, "cause", err)
 		}
 	}
-	var panicked *panicError
-	if errors.As(err, &panicked) {
+	if panicked, ok := errors.AsType[*panicError](err); ok {
 		attributes = append(attributes, "panic", panicked.value, "stack", string(panicked.stack))
 	}
 	s.host.Log.Log(ctx, level, "request", attributes...)

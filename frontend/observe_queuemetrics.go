@@ -40,8 +40,7 @@ func (s *Server) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	apiErr := requestError(nil, err)
 	s.auditRejection(r, &c, nil, apiErr, err)
 	fault := apiErr.Fault()
-	var authErr *auth.Error
-	if errors.As(err, &authErr) {
+	if _, ok := errors.AsType[*auth.Error](err); ok {
 		w.Header().Set("WWW-Authenticate", `Basic realm="id and secret of an access key"`)
 		fault.Status = http.StatusUnauthorized
 	}

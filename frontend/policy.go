@@ -26,8 +26,7 @@ func parsePolicy(a *catalog.Attributes, text string) (err error) {
 		return nil
 	}
 	a.Policy, err = policy.Compact(text, policy.OfQueue)
-	var overLimit policy.LimitError
-	if errors.As(err, &overLimit) {
+	if overLimit, ok := errors.AsType[policy.LimitError](err); ok {
 		return apierror.New(apierror.OverLimit, overLimit.Error())
 	}
 	if errors.Is(err, policy.ErrTooLong) {

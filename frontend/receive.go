@@ -180,8 +180,8 @@ func (s *Server) receiveDecryptable(ctx context.Context, state *requestState, re
 		}
 		receive.Keys = result.decrypter.DataKeys()
 		result.partition, result.messages, err = client.Receive(ctx, record, receive, waitLeft, &state.waited)
-		var missing *partitions.MissingKeysError
-		if !errors.As(err, &missing) {
+		missing, ok := errors.AsType[*partitions.MissingKeysError](err)
+		if !ok {
 			return result, err
 		}
 

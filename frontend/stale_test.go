@@ -43,9 +43,7 @@ func TestAChangeHoldsAtEveryFrontend(t *testing.T) {
 				require.Empty(t, other.Receive(queue), "the record is in the cache")
 				s.OK("SetQueueAttributes", document{"QueueUrl": queue, "Attributes": test.changed})
 				action, request := "SendMessage", document{"QueueUrl": queue}
-				for name, value := range test.message {
-					request[name] = value
-				}
+				maps.Copy(request, test.message)
 				if batch {
 					action, request = "SendMessageBatch", document{"QueueUrl": queue, "Entries": entries(test.message)}
 				}

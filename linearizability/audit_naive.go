@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -485,9 +486,7 @@ func (p *naivePartition) applySettings(nowMs int64, c *appliedCommand) {
 	hadSource := p.hasExternalSource()
 	hasSource := c.settings.delayMs == sourceWaitMs // see hasExternalSource
 	if hadSource && !hasSource {
-		for id, until := range p.plainIDs {
-			p.otherIDs[id] = until
-		}
+		maps.Copy(p.otherIDs, p.plainIDs)
 		p.plainIDs = map[string]int64{}
 	}
 	if p.fifo && !hasSource && c.settings.delayMs != p.delayMs {

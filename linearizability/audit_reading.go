@@ -20,7 +20,7 @@ import (
 // parseCommands parses the commands of one Raft log entry.
 func parseCommands(text string) ([]appliedCommand, error) {
 	var commands []appliedCommand
-	for _, one := range strings.Split(text, ";") {
+	for one := range strings.SplitSeq(text, ";") {
 		c, err := parseCommand(one)
 		if err != nil {
 			return nil, fmt.Errorf("applied command %q: %w", one, err)

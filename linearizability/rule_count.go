@@ -1,5 +1,7 @@
 package linearizability
 
+import "slices"
+
 // The rule receive-count checks ApproximateReceiveCount: it rises with every delivery of a message, and it is never
 // higher than the number of receives that can have taken the message. A receipt is one delivery that a client saw.
 
@@ -33,8 +35,7 @@ func (c *checker) checkRising(m *message, receipts []*receipt) {
 	// The loop goes from the highest count to the lowest. Of the receipts that it has already visited, firstToReturn is
 	// the one that returned first. If it returned before the receive of r was called, the count has decreased.
 	var firstToReturn *receipt
-	for i := len(receipts) - 1; i >= 0; i-- {
-		r := receipts[i]
+	for i, r := range slices.Backward(receipts) {
 		c.countCheck(ReceiveCount)
 		if i+1 < len(receipts) && receipts[i+1].returned.ReceiveCount == r.returned.ReceiveCount {
 			next := receipts[i+1]

@@ -32,11 +32,9 @@ func (t *Tasks) Go(name string, f func(ctx context.Context)) bool {
 	if t.stopped {
 		return false
 	}
-	t.wg.Add(1)
-	go func() {
-		defer t.wg.Done()
+	t.wg.Go(func() {
 		pprof.Do(t.ctx, pprof.Labels("task", name), f)
-	}()
+	})
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -100,9 +101,7 @@ func (c *cluster) post(key accessKey, service, target, body string) (status int,
 // try asks for an action of SQS on a queue.
 func (c *cluster) try(key accessKey, action, name string, request document) (status int, answer string) {
 	whole := document{"QueueUrl": queueURL(name)}
-	for field, value := range request {
-		whole[field] = value
-	}
+	maps.Copy(whole, request)
 	body, _ := json.Marshal(whole) // of texts and numbers
 	return c.post(key, "sqs", "AmazonSQS."+action, string(body))
 }

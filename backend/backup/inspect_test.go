@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,10 +57,8 @@ type forbiddingPlace struct {
 }
 
 func (p forbiddingPlace) Below(name string) Place {
-	for _, forbidden := range p.names {
-		if name == forbidden {
-			return closedPlace{hinderedPlace{p.Place.Below(name), func(string, string) error { return fs.ErrPermission }}}
-		}
+	if slices.Contains(p.names, name) {
+		return closedPlace{hinderedPlace{p.Place.Below(name), func(string, string) error { return fs.ErrPermission }}}
 	}
 	return p.Place.Below(name)
 }

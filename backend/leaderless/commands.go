@@ -517,8 +517,7 @@ func (m *Member) forward(ctx context.Context, t *task) error {
 
 // forwarded converts the error of a forwarded command into a *rpc.RemoteError.
 func forwarded(host string, err error) error {
-	var refusal *rpc.RemoteError
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*rpc.RemoteError](err); ok {
 		return refusal
 	}
 	code := rpc.CodeUnknownOutcome

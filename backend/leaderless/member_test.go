@@ -174,8 +174,8 @@ func (c *cluster) send(name string, bodies ...string) {
 
 // refused reports whether a host did nothing, so that another one can be asked.
 func refused(err error) bool {
-	var refusal *rpc.RemoteError
-	return errors.As(err, &refusal) && refusal.Code == rpc.CodeUnavailable
+	refusal, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && refusal.Code == rpc.CodeUnavailable
 }
 
 // receive receives from a host until a message comes, and returns it.

@@ -69,7 +69,7 @@ func newScript(t *testing.T) *script {
 func (s *script) run(text string) string {
 	s.t.Helper()
 	var out strings.Builder
-	for _, line := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 		if strings.HasPrefix(line, "  => ") {
 			continue
 		}

@@ -46,8 +46,8 @@ func (s *Slot) ReadBodies(ctx context.Context, result *queue.Result) (*queue.Res
 	complete := *result
 	complete.Messages = slices.Clone(result.Messages)
 	err := s.newBodyReader(ctx).read(lackingBodies(complete.Messages))
-	var damaged *damagedSegment
-	if !errors.As(err, &damaged) {
+	damaged, ok := errors.AsType[*damagedSegment](err)
+	if !ok {
 		return &complete, err
 	}
 
@@ -206,8 +206,7 @@ func (b bodyReader) readFromRecords(id queue.SegmentID, messages []queue.Evictab
 	}
 	records, err := b.readSegment(&segment)
 	copies := [][]byte{records}
-	var damaged *damagedSegment
-	if errors.As(err, &damaged) {
+	if damaged, ok := errors.AsType[*damagedSegment](err); ok {
 		copies = damaged.copies // each body has its own checksum, and the damage may be in other bodies
 	}
 

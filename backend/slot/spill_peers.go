@@ -264,6 +264,6 @@ func (s *Slot) queryUnlessSilent(ctx context.Context, peer replicas.MemberName, 
 
 // isRejection reports whether err is a peer's response that it cannot supply a segment, and not a failure to reach it.
 func isRejection(err error) bool {
-	var remote *rpc.RemoteError
-	return errors.As(err, &remote) && remote.Code == rpc.CodeUnavailable
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && remote.Code == rpc.CodeUnavailable
 }

@@ -36,8 +36,8 @@ const bodyMax = 16 << 20
 // closed and the next call dials again.
 func (c *connection) call(action string, request []byte) ([]byte, error) {
 	body, err := c.roundTrip(action, request)
-	var status *statusError
-	if err != nil && !errors.As(err, &status) {
+	_, hasResponse := errors.AsType[*statusError](err)
+	if err != nil && !hasResponse {
 		c.Close()
 	}
 	return body, err

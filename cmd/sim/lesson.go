@@ -295,7 +295,7 @@ const lineWidth = 100
 func fill(text string) string {
 	var all strings.Builder
 	left := lineWidth
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		if len(word)+1 > left {
 			all.WriteString("\n")
 			left = lineWidth

@@ -67,17 +67,17 @@ func (u *dockerUser) load(tag string) {
 
 // removeAll removes the containers, volumes, networks and images that have the names of this test.
 func (u *dockerUser) removeAll() {
-	containers := strings.Fields(u.run("docker ps --all --quiet --filter name=" + u.name))
-	for _, id := range containers {
+	containers := strings.FieldsSeq(u.run("docker ps --all --quiet --filter name=" + u.name))
+	for id := range containers {
 		u.logOnFailure("docker logs --tail 30 " + id)
 		u.run("docker rm --force --volumes " + id)
 	}
 	for _, kind := range []string{"volume", "network"} {
-		for _, id := range strings.Fields(u.run("docker " + kind + " ls --quiet --filter name=" + u.name)) {
+		for id := range strings.FieldsSeq(u.run("docker " + kind + " ls --quiet --filter name=" + u.name)) {
 			u.run("docker " + kind + " rm " + id)
 		}
 	}
-	for _, name := range strings.Fields(u.run("docker images --format '{{.Repository}}:{{.Tag}}'")) {
+	for name := range strings.FieldsSeq(u.run("docker images --format '{{.Repository}}:{{.Tag}}'")) {
 		if strings.Contains(name, os.Getenv("CHASQUI_IMAGE")+":") {
 			u.run("docker rmi " + name)
 		}

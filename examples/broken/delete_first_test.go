@@ -10,7 +10,7 @@ import (
 // that comes before its order, nothing brings the message back.
 func TestDeleteFirst(t *testing.T) {
 	queue := create(t, "delete_first")
-	for _, order := range strings.Fields("book lamp chair desk sofa") {
+	for order := range strings.FieldsSeq("book lamp chair desk sofa") {
 		send(queue, "ordered "+order)
 		send(queue, "paid "+order)
 	}

@@ -69,8 +69,8 @@ func (b *Balancer) check(ctx context.Context, u *upstream, conn *checkConn) erro
 
 // isTimeout reports whether err means that a call took too long.
 func isTimeout(err error) bool {
-	var failure net.Error
-	return errors.As(err, &failure) && failure.Timeout()
+	failure, ok := errors.AsType[net.Error](err)
+	return ok && failure.Timeout()
 }
 
 // Probe runs one health check against address, usually a virtual IP, on the same path that a client on this host would

@@ -131,10 +131,10 @@ func TestNext(t *testing.T) {
 			configuration := replicas.Configuration{Index: 9, Committed: !test.uncommitted}
 			s.Reports = nil
 			leader := replicas.Status{HostID: fmt.Sprintf("h%d", test.leads), Role: replicas.RoleLeader}
-			for _, name := range strings.Fields(test.voters) {
+			for name := range strings.FieldsSeq(test.voters) {
 				configuration.Voters = append(configuration.Voters, replicas.MemberName(name))
 			}
-			for _, name := range strings.Fields(test.learners) {
+			for name := range strings.FieldsSeq(test.learners) {
 				configuration.Learners = append(configuration.Learners, replicas.MemberName(name))
 			}
 			for _, name := range slices.Concat(configuration.Voters, configuration.Learners) {

@@ -193,8 +193,7 @@ func (r *registrar) hasProofOfStop(ctx context.Context, catalogHost *catalog.Hos
 		// this host has been the leader for DeadAfter, which gives its heartbeats time to arrive.
 		return s.host.Clock.Now().Sub(r.leaderSince) >= s.cfg.DeadAfter
 	}
-	var remote *rpc.RemoteError
-	if errors.As(err, &remote) {
+	if _, ok := errors.AsType[*rpc.RemoteError](err); ok {
 		return false // some process responds at that address, although it does not say who it is
 	}
 	// The old process has stopped if the connection has failed, or if a different host listens there now.

@@ -83,8 +83,8 @@ func (s *Server) routingHandler(method rpc.Method) handler {
 // gets the error CodeNotLeader, and finds the leader itself.
 func (s *Server) serveOrForward(ctx context.Context, shard int, method rpc.Method, body []byte) ([]byte, error) {
 	response, err := s.serveLocally(ctx, shard, method, body)
-	var remote *rpc.RemoteError
-	notLeader := errors.As(err, &remote) && remote.Code == rpc.CodeNotLeader
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	notLeader := ok && remote.Code == rpc.CodeNotLeader
 	if !notLeader {
 		return response, err
 	}

@@ -34,7 +34,7 @@ func (s *Size) UnmarshalText(text []byte) error {
 	unit := strings.TrimLeft(string(text), "0123456789.")
 	value, err := strconv.ParseFloat(string(text[:len(text)-len(unit)]), 64)
 	units, binary, decimal := map[string]float64{"": 1, "B": 1}, 1.0, 1.0
-	for _, prefix := range strings.Split(prefixes, "") {
+	for prefix := range strings.SplitSeq(prefixes, "") {
 		binary, decimal = binary*1024, decimal*1000
 		units[prefix], units[prefix+"I"], units[prefix+"IB"], units[prefix+"B"] = binary, binary, binary, decimal
 	}

@@ -115,8 +115,7 @@ func exitOn(log *slog.Logger, output io.Writer, before func(error)) func(error) 
 	}
 	return func(err error) {
 		log.Error("host exits: continuing would break a promise", "error", err)
-		var unsupported level.Unsupported
-		if errors.As(err, &unsupported) {
+		if _, ok := errors.AsType[level.Unsupported](err); ok {
 			exit(ExitUnsupported)
 		}
 		if errors.Is(err, fs.ErrNotExist) {

@@ -111,8 +111,8 @@ var dialShortages = []error{
 
 // explainDial marks an error that says nothing about the other host. A name that does not exist is no such error.
 func explainDial(err error) error {
-	var lookup *net.DNSError
-	unanswered := errors.As(err, &lookup) && !lookup.IsNotFound
+	lookup, ok := errors.AsType[*net.DNSError](err)
+	unanswered := ok && !lookup.IsNotFound
 	if unanswered || slices.ContainsFunc(dialShortages, func(e error) bool { return errors.Is(err, e) }) {
 		return fmt.Errorf("%w: %w", node.ErrLocalResource, err)
 	}

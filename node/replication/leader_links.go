@@ -277,8 +277,8 @@ func (g *Groups) sendFullProbe(ctx context.Context, self, address string) ([]byt
 
 // gotResponse reports whether a call that ended with err got a response from the other host, even an error response.
 func gotResponse(err error) bool {
-	var remote *rpc.RemoteError
-	return err == nil || errors.As(err, &remote)
+	_, isRemote := errors.AsType[*rpc.RemoteError](err)
+	return err == nil || isRemote
 }
 
 // markSuspect schedules an early full probe of the link to the host id.

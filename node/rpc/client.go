@@ -139,8 +139,7 @@ func (c *Client) Close() {
 
 // callError wraps err with the method and address of the call. A handler's RemoteError is returned unchanged.
 func callError(address string, m Method, err error) error {
-	var remote *RemoteError
-	if errors.As(err, &remote) {
+	if _, ok := errors.AsType[*RemoteError](err); ok {
 		return err
 	}
 	return fmt.Errorf("call method %d of %s: %w", m, address, err)

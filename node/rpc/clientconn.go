@@ -138,8 +138,8 @@ func (c *clientConn) connect(ctx context.Context) (*bufio.Reader, error) {
 // Any other result clears that warning. So does the response that the name is unknown, because the DNS server then
 // works.
 func (c *clientConn) recordLookup(err error) {
-	var lookup *net.DNSError
-	if !errors.As(err, &lookup) || lookup.IsNotFound {
+	lookup, ok := errors.AsType[*net.DNSError](err)
+	if !ok || lookup.IsNotFound {
 		c.host.Problems.Clear(health.Shortage, c.address)
 		return
 	}

@@ -155,8 +155,7 @@ func (d *detour) probeDirect(ctx context.Context, address string) error {
 // echo sends one probe. It returns nil if the host responds, even with an error.
 func echo(ctx context.Context, c *Client, address string) error {
 	_, err := c.CallWithin(ctx, detourTimeout, address, MethodEcho, make([]byte, echoBytes))
-	var remote *RemoteError
-	if errors.As(err, &remote) {
+	if _, ok := errors.AsType[*RemoteError](err); ok {
 		return nil
 	}
 	return err

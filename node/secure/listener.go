@@ -191,8 +191,8 @@ func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 // them would flood the log.
 func (l *listener) refused(raw net.Conn, err error) {
 	l.network.host.Log.Debug("rejected a connection", "from", raw.RemoteAddr().String(), "error", err)
-	var stranger *unknownKeyError
-	if errors.As(err, &stranger) && !stranger.revoked {
+	stranger, ok := errors.AsType[*unknownKeyError](err)
+	if ok && !stranger.revoked {
 		from, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
 		l.network.host.Problems.Note(health.KeyRefused, "", "a host at "+from+" was rejected: "+stranger.Error())
 		l.network.reportStranger(Stranger{IP: from, Fingerprint: stranger.key})

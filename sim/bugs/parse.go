@@ -33,7 +33,7 @@ func (b *Bug) readHeader(header string) error {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		switch key {
 		case "Needs one of":
-			for _, kind := range strings.Split(value, ", ") {
+			for kind := range strings.SplitSeq(value, ", ") {
 				if group, ok := faultGroups[kind]; ok {
 					b.Needs = append(b.Needs, group...)
 				} else {

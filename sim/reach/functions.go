@@ -92,7 +92,7 @@ func parseExcuses(text string) (excuses []excuse, err error) {
 				if !ok {
 					return nil, fmt.Errorf("the line %q is not of the form FOLDER: NAME NAME", line)
 				}
-				for _, name := range strings.Fields(names) {
+				for name := range strings.FieldsSeq(names) {
 					e.functions = append(e.functions, symbol{folder, name})
 				}
 			default:

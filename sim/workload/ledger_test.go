@@ -135,7 +135,7 @@ func play(t *testing.T, network *Network, script string) (judged Judged, wrong s
 		}
 	}
 	l.EndChange(0, l.Edges...)
-	for _, step := range strings.Split(script, ", ") {
+	for step := range strings.SplitSeq(script, ", ") {
 		words := append(strings.Fields(step), "", "")
 		now += 100 * time.Millisecond
 		switch token := words[1]; words[0] {

@@ -426,8 +426,8 @@ func (s *Set[T]) AscendLessThan(x T, visit func(T) bool) {
 // Descend is like Ascend, but begins with the last value.
 func (s *Set[T]) Descend(visit func(T) bool) {
 	s.descendPages(s.last, func(p *page[T]) bool {
-		for i := len(p.values) - 1; i >= 0; i-- {
-			if !visit(p.values[i]) {
+		for _, v := range slices.Backward(p.values) {
+			if !visit(v) {
 				return false
 			}
 		}

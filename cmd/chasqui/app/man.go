@@ -80,7 +80,7 @@ func (p *manualPage) entry(term, meaning string) {
 // text adds paragraphs. Lines that begin with spaces are examples and stay as they are.
 func (p *manualPage) text(text string) {
 	example := false
-	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
 		if indented := strings.HasPrefix(line, "    "); line != "" && indented != example {
 			p.add("%s\n", map[bool]string{true: ".EX", false: ".EE"}[indented])
 			example = indented

@@ -80,8 +80,7 @@ func Drift(format string, args ...any) error {
 
 // ExitCode returns the exit code of an error, or otherwise if it has none.
 func ExitCode(err error, otherwise int) int {
-	var coded *exitError
-	if errors.As(err, &coded) {
+	if coded, ok := errors.AsType[*exitError](err); ok {
 		return coded.code
 	}
 	return otherwise

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -108,9 +109,7 @@ func (a *amazon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"MessageRetentionPeriod": "345600", "ReceiveMessageWaitTimeSeconds": "0", "SqsManagedSseEnabled": "true",
 			"VisibilityTimeout": "30",
 		}
-		for key, value := range queue.Attributes {
-			attributes[key] = value
-		}
+		maps.Copy(attributes, queue.Attributes)
 		answer["Attributes"] = attributes
 	case action == "ListQueueTags" && a.noTags:
 		fail(http.StatusBadRequest, "InvalidAction", "InvalidAction")

@@ -121,7 +121,7 @@ func TestAKeyWhoseSecretNobodyGetsIsDeleted(t *testing.T) {
 func TestANewDeadLetterQueueIsNoFailingRequest(t *testing.T) {
 	drill.Run(t, "", func(d *drill.Drill) {
 		startQuietDev(d, "")
-		for _, name := range strings.Fields("a b c d e f g h i j k l") {
+		for name := range strings.FieldsSeq("a b c d e f g h i j k l") {
 			d.Run("queue create " + name + " --dlq " + name + "-dead")
 			d.Run("queue set orders --dlq " + name + "-other")
 		}

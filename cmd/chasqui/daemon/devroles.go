@@ -263,8 +263,8 @@ func (d *devSystem) Stop() {
 			p.process.stop()
 		}
 	}
-	for i := len(d.roles) - 1; i >= 0; i-- {
-		d.roles[i].process.stop()
+	for _, started := range slices.Backward(d.roles) {
+		started.process.stop()
 	}
 	d.stopAdmin()
 }

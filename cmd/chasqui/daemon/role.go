@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -169,7 +170,7 @@ func (s *stops) atStop(f func()) { *s = append(*s, f) }
 func (s *stops) stop() {
 	all := *s
 	*s = nil
-	for i := len(all) - 1; i >= 0; i-- {
-		all[i]()
+	for _, stop := range slices.Backward(all) {
+		stop()
 	}
 }

@@ -53,8 +53,8 @@ func (f *clockFlags) limitTimeJumps(host node.Host, journal *wal.Journal, replic
 
 // explainTimeJump adds advice to a *replication.TimeJumpError, and returns other errors unchanged.
 func explainTimeJump(err error) error {
-	var jump *replication.TimeJumpError
-	if !errors.As(err, &jump) {
+	jump, ok := errors.AsType[*replication.TimeJumpError](err)
+	if !ok {
 		return err
 	}
 	return fmt.Errorf("%w. Nothing was changed. If the clock is wrong, correct it and start again. If it is right, "+

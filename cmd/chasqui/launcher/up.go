@@ -77,8 +77,7 @@ func (u *Up) Run(ctx context.Context, g *cli.Global) (err error) {
 	}
 	<-ctx.Done()
 	host.Log.Info("stopping the cluster")
-	var code cli.Reported
-	if errors.As(context.Cause(ctx), &code) {
+	if code, ok := errors.AsType[cli.Reported](context.Cause(ctx)); ok {
 		return code
 	}
 	return nil

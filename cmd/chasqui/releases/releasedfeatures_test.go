@@ -501,8 +501,7 @@ func (c featureClient) addTopicSettings(settings map[string]any) {
 func (c featureClient) access(caller, queue string) string {
 	_, err := sqs.NewFromConfig(c.config(caller)).GetQueueAttributes(c.t.Context(),
 		&sqs.GetQueueAttributesInput{QueueUrl: c.url(queue), AttributeNames: []types.QueueAttributeName{"QueueArn"}})
-	var rejection smithy.APIError
-	if errors.As(err, &rejection) {
+	if rejection, ok := errors.AsType[smithy.APIError](err); ok {
 		return rejection.ErrorCode()
 	}
 	require.NoError(c.t, err)

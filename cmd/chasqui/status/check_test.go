@@ -202,7 +202,7 @@ func TestAHostWithoutAnAnswerIsNeverFine(t *testing.T) {
 	err := errors.New("refused")
 	checks, exit := checked(func(s *survey) { s.hosts[1].Setup, s.hosts[1].err = hostsetup.Setup{}, err })
 	require.Equal(t, cli.Reported(8), exit)
-	for _, name := range strings.Fields("tls access root-key disks clocks open-files alerts") {
+	for name := range strings.FieldsSeq("tls access root-key disks clocks open-files alerts") {
 		assert.Equal(t, notSeen, checks[name].Result, name)
 		assert.Equal(t, []string{"b"}, checks[name].Subjects)
 		assert.Contains(t, checks[name].Text, err.Error())

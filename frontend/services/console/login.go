@@ -212,8 +212,7 @@ func (c *Console) verify(r *http.Request, body []byte, now time.Time) (auth.Prin
 
 // aboutKey says for people why a login with an access key was refused. It repeats no user input.
 func aboutKey(err error) string {
-	var refused *auth.Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*auth.Error](err); ok {
 		switch refused.Kind {
 		case auth.UnknownKey, auth.WrongSignature:
 			return "The access key does not exist, or the secret is wrong."

@@ -173,8 +173,7 @@ func (c *Console) refusePerson(w http.ResponseWriter, r *http.Request, token *we
 // ours.
 func (c *Console) refuseAtIssuer(w http.ResponseWriter, r *http.Request, err error) {
 	one, status := attempt{reason: "The login failed.", address: addressOf(r)}, http.StatusServiceUnavailable
-	var refused *webtoken.Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*webtoken.Error](err); ok {
 		one.reason, one.person = refused.Reason, refused.Subject[:min(len(refused.Subject), nameBytesMax)]
 		if refused.Kind != webtoken.Unavailable {
 			status = http.StatusUnauthorized

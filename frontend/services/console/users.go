@@ -56,8 +56,8 @@ func unlessRefused(q *pageRequest, err error) error {
 }
 
 func isForbidden(err error) bool {
-	var refused *refusal
-	return errors.As(err, &refused) && refused.Status == http.StatusForbidden
+	refused, ok := errors.AsType[*refusal](err)
+	return ok && refused.Status == http.StatusForbidden
 }
 
 // queuesOfUsers lists the queues that a user may see, and all to others.

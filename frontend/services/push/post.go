@@ -325,8 +325,7 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 
 // withoutURL returns an error of a request without the URL, in which there may be a secret.
 func withoutURL(err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		return wrapped.Err
 	}
 	return err

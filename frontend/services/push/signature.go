@@ -29,7 +29,7 @@ type Secrets [][]byte
 // ParseSecrets reads one secret, or two with a space between them.
 func ParseSecrets(text string) (Secrets, error) {
 	var secrets Secrets
-	for _, one := range strings.Fields(text) {
+	for one := range strings.FieldsSeq(text) {
 		encoded, prefixed := strings.CutPrefix(one, secretPrefix)
 		secret, err := base64.StdEncoding.DecodeString(encoded)
 		if !prefixed || err != nil || len(secret) < secretBytesMin || len(secret) > secretBytesMax {

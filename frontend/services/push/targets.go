@@ -52,7 +52,7 @@ func (t *Targets) allow(ip netip.Addr) bool {
 
 // prefixes reads ranges that are known to be valid.
 func prefixes(list string) (all []netip.Prefix) {
-	for _, text := range strings.Fields(list) {
+	for text := range strings.FieldsSeq(list) {
 		all = append(all, netip.MustParsePrefix(text))
 	}
 	return all

@@ -145,8 +145,7 @@ func parsePolicy(text string, into any) error {
 		}
 		return refuse("Invalid JSON: there is extra text after the policy")
 	}
-	var mismatch *json.UnmarshalTypeError
-	if errors.As(err, &mismatch) {
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		expected := cmp.Or(map[reflect.Kind]string{
 			reflect.Int: "integer", reflect.String: "string", reflect.Bool: "boolean",
 		}[mismatch.Type.Kind()], "object")

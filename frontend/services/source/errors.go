@@ -51,8 +51,7 @@ func (s *Service) ownFault(what string, err error) error {
 
 // unreachable returns the error of a request without an answer. It has no URL and no address.
 func unreachable(err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	return &redacted{"the source cannot be reached (will retry): " + rpc.Reason(err), err}

@@ -77,8 +77,8 @@ func (c *client) mayGet(ctx context.Context) error {
 // shown returns the attributes of the queue. The right to ask is not needed, and there are none without it.
 func (c *client) shown(ctx context.Context) (settings, error) {
 	there, err := c.attributes(ctx)
-	var r *refusal
-	if errors.As(err, &r) && strings.HasPrefix(r.code, "AccessDenied") {
+	r, ok := errors.AsType[*refusal](err)
+	if ok && strings.HasPrefix(r.code, "AccessDenied") {
 		return nil, nil
 	}
 	return there, err
@@ -119,8 +119,8 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 				result.InDoubt = append(result.InDoubt, next[i].ReceiptHandle)
 			}
 		}
-		var r *refusal
-		final := errors.As(err, &r) && r.final
+		r, ok := errors.AsType[*refusal](err)
+		final := ok && r.final
 		switch {
 		case final && !known && (refused == nil || len(refused) == len(batch)):
 			ask = true

@@ -97,8 +97,8 @@ func applyLimits(wanted *Session, q *WebRequest, limits webtoken.SessionLimits) 
 
 // refusedToken words why a web identity token is refused.
 func refusedToken(c *caller, err error) error {
-	var refused *webtoken.Error
-	if !errors.As(err, &refused) {
+	refused, ok := errors.AsType[*webtoken.Error](err)
+	if !ok {
 		return err
 	}
 	code := map[webtoken.Kind]string{webtoken.Expired: ExpiredTokenException,

@@ -106,8 +106,7 @@ func (s *Service) newTopic(
 		request.Attributes.MessageRetentionPeriod = retentionSeconds
 	}
 	record, err := s.catalog.CreateQueue(ctx, request)
-	var exists *metadata.QueueExistsError
-	if errors.As(err, &exists) {
+	if _, ok := errors.AsType[*metadata.QueueExistsError](err); ok {
 		return c.Latest(ctx, arn.Account, catalog.TopicRecord(arn.Topic))
 	}
 	return record, err

@@ -142,8 +142,8 @@ func (s *Service) storeNewKey(ctx context.Context, lost *catalog.Queue) error {
 			Account: signerAccount, Name: name, Given: given, Attributes: attributes, IfVersion: lost.Version,
 		})
 	}
-	var exists *metadata.QueueExistsError
-	if errors.As(err, &exists) || errors.Is(err, metadata.ErrConflict) {
+	_, exists := errors.AsType[*metadata.QueueExistsError](err)
+	if exists || errors.Is(err, metadata.ErrConflict) {
 		return nil
 	}
 	return err

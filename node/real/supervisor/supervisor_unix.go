@@ -302,8 +302,8 @@ func (s *Supervisor) Stop() error {
 	children := append([]*runningChild(nil), s.children...)
 	s.mu.Unlock()
 	var errs []error
-	for i := len(children) - 1; i >= 0; i-- {
-		errs = append(errs, s.StopChild(children[i].child.Name))
+	for _, c := range slices.Backward(children) {
+		errs = append(errs, s.StopChild(c.child.Name))
 	}
 	s.host.Tasks.Stop()
 	return errors.Join(errs...)

@@ -312,8 +312,8 @@ func (s *Search) Failed(err error) (unknown bool) {
 
 // MayBeExecuted reports whether a call that has failed with err, an error of package rpc, may have been executed.
 func MayBeExecuted(err error) bool {
-	var remote *rpc.RemoteError
-	if !errors.As(err, &remote) {
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	if !ok {
 		return !errors.Is(err, rpc.ErrNotSent)
 	}
 	switch remote.Code {

@@ -261,7 +261,7 @@ const noBreakSpace = "\u00a0"
 // wrap breaks a text into lines that fit into a width. A number stays on the line of its unit.
 func wrap(text string, width int) []string {
 	var words, lines []string
-	for _, word := range strings.Split(text, " ") {
+	for word := range strings.SplitSeq(text, " ") {
 		unit := strings.TrimRight(word, ".,:;")
 		if len(words) > 0 && (unit == "s" || unit == "ms") {
 			words[len(words)-1] += noBreakSpace + word

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -64,9 +65,7 @@ type user struct {
 // call carries out an action for the queue.
 func (u *user) call(key *workload.Key, action, queue string, wait time.Duration, more map[string]any) ([]byte, error) {
 	request := map[string]any{"QueueUrl": u.urls[queue]}
-	for name, value := range more {
-		request[name] = value
-	}
+	maps.Copy(request, more)
 	return u.Call(key, action, request, wait)
 }
 

@@ -132,9 +132,8 @@ var ErrDeletedRecently = errors.New("try again when the name of the deleted queu
 // Explain says in one line what went wrong with a request about something, and what can be done.
 func (c *Connection) Explain(what string, err error) error {
 	var api smithy.APIError
-	var answer *smithyhttp.ResponseError
 	status := 0
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {
 		status = answer.HTTPStatusCode()
 	}
 	known := errors.As(err, &api) && api.ErrorCode() != unknownError
@@ -191,8 +190,8 @@ func refused(err error) bool {
 		}
 		return status >= http.StatusMultipleChoices && status < http.StatusInternalServerError
 	}
-	var network *net.OpError
-	return errors.As(err, &network) && network.Op == "dial"
+	network, ok := errors.AsType[*net.OpError](err)
+	return ok && network.Op == "dial"
 }
 
 // IsRejection reports whether an error of Explain means that the service has responded, and rejects the request.

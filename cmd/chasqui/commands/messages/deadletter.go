@@ -129,8 +129,7 @@ func deadLetterOf(ctx context.Context, c *access.Connection, url *string) (*dead
 // countDeadLetters returns deadLetterLine.Messages.
 func countDeadLetters(ctx context.Context, c *access.Connection, name string) (string, error) {
 	target, err := c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: &name})
-	var missing *types.QueueDoesNotExist
-	if errors.As(err, &missing) {
+	if _, ok := errors.AsType[*types.QueueDoesNotExist](err); ok {
 		return missingQueue, nil
 	}
 	if err != nil {
