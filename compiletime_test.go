@@ -32,7 +32,7 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 	}
 	ownersOfQueues := []string{
 		"backend/queue", "backend/leaderless", "backend/slot", "backend/server", "cmd/chasqui/export", "cmd/chasqui/daemon",
-		"frontend/frontendtest",
+		"backend/stoppedslot", "frontend/frontendtest",
 	}
 	assert.ElementsMatch(t, ownersOfQueues,
 		with("/sorted.(*Set[go.shape."), "only the owners of a queue.State may compile its sets: see backend/queue/doc.go")

@@ -1,7 +1,7 @@
 package linearizability
 
 // This file has the types for the input of the audit: the commands that a replica applied, and their results. A backend
-// logs them when it runs with --apply-log. The comment of slot.ApplyLog describes the text, and audit_reading.go parses
+// logs them when it runs with --apply-log. Package backend/applylog describes the text, and audit_reading.go parses
 // it.
 //
 // The commands mirror those of package backend/queue, whose package comment explains the features. The strings in the

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// This file parses the text in which a replica logs the commands that it applied (see slot.ApplyLog). Semicolons
+// This file parses the text in which a replica logs the commands that it applied (see backend/applylog). Semicolons
 // separate commands. A command has ten parts:
 //
 //	kind/queue/partition/session/seq/lowWater/settings/input/code/output

@@ -30,6 +30,7 @@
 //	file.go        the format of a file
 //	write.go       writing segments
 //	get.go         reading them
+//	bodies.go      reading single bodies of messages
 //	shared.go      segments that several partitions have since a split
 //	sweep.go       deleting obsolete segments
 //	repack.go      freeing more space on a nearly full disk

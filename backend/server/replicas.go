@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/backend"
+	"chasqui/backend/applylog"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
@@ -299,7 +300,7 @@ func (s *Server) configure(p *Placement, name replicas.MemberName) (group replic
 	group.InitialLevel = group.Level
 	group.IsMember = func(name replicas.MemberName) bool { return s.acceptsRaftPeer(p.Slot, name) }
 	if s.cfg.ApplyLog {
-		group.Audit = slot.ApplyLog(s.host.Log, group.Name)
+		group.Audit = applylog.New(s.host.Log, group.Name)
 	}
 	replacesLostDirectory := group.Rejoin // the setting of the whole host; the replica's own Rejoin is decided below
 	hasData, err := s.replicas.HasState(name.NumberIn(groupOf(p.Slot)))

@@ -99,7 +99,7 @@ type Config struct {
 	Replication replication.Config
 	// Incarnation identifies the host's data directory (package node/identity). Default 0.
 	Incarnation uint64
-	// ApplyLog makes the host log every command that it applies (slot.ApplyLog), for audits. Default false.
+	// ApplyLog makes the host log every command that it applies (package applylog), for audits. Default false.
 	ApplyLog bool
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
 )
 
 // A backup asks the leader of each slot for a capture: a copy-on-write view of the state at one moment. It then reads
@@ -137,12 +138,12 @@ func (s *Slot) readIntact(ctx context.Context, captured *queue.Capture, id queue
 
 	// Some of the messages have only a reference to a body on disk. Read these bodies. A damaged segment is not skipped
 	// here, because some of its bodies may be intact.
-	bodies := bodyReader{
-		store:       s.store,
-		findSegment: captured.BodySegment,
-		readSegment: func(segment *queue.Segment) ([]byte, error) { return tolerant.read(ctx, segment) },
+	bodies := segmentstore.BodyReader{
+		Store:       s.store,
+		FindSegment: captured.BodySegment,
+		ReadCopies:  func(segment *queue.Segment) ([][]byte, error) { return copiesOf(tolerant.read(ctx, segment)) },
 	}
-	err = bodies.read(lackingBodies(part.Messages))
+	err = bodies.Read(segmentstore.LackingBodies(part.Messages))
 	if _, isDamaged := errors.AsType[*damagedSegment](err); isDamaged {
 		err = tolerant.nonDamageErr // nil if damage was the only failure
 	}

@@ -37,7 +37,6 @@
 //	expiry.go     retention in idle partitions
 //	expiry_gap.go retention after a jump of the time
 //	size.go       reporting the size of the state to the budget
-//	applylog.go   logging each applied command, for audits
 //
 // # Features
 //
@@ -89,11 +88,9 @@
 //	migrate_migrants.go   activating or discarding the copies afterwards
 //	split.go              splitting a partition that has a backlog on disk
 //
-// Backups and disasters:
+// Backups:
 //
 //	backup_capture.go     reading a slot for a backup
-//	recovery_stopped.go   reading the data directory of a stopped host
-//	recovery_salvage.go   saving the messages after a gap in its Raft log
 //
 // Operators and monitoring:
 //

@@ -47,7 +47,7 @@ func (s *Slot) withScanner(ctx context.Context, id queue.PartitionID,
 		s.mu.Lock()
 		s.state.Learn(scanner)
 		s.mu.Unlock()
-		if !errors.Is(err, errSegmentMoved) && !errors.Is(err, errBodyMoved) {
+		if !errors.Is(err, errSegmentMoved) && !errors.Is(err, segmentstore.ErrBodyMoved) {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (s *Slot) readForScan(ctx context.Context, segment *queue.Segment) ([]byte,
 
 // readPageBodies reads the evicted bodies of a page. It leaves out the messages whose bodies no reachable host has.
 func (s *Slot) readPageBodies(ctx context.Context, page *queue.ScanPage) error {
-	err := s.newBodyReader(ctx).read(lackingBodies(page.Messages))
+	err := s.newBodyReader(ctx).Read(segmentstore.LackingBodies(page.Messages))
 	if !errors.Is(err, segmentstore.ErrMissing) {
 		return err
 	}

@@ -183,14 +183,6 @@ func (m *machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// newState returns the state to which a replica's Raft log is applied from its first entry.
-func newState() *queue.State {
-	state := queue.NewState()
-	state.SegmentsOnDisk = true
-	state.SetLevel(queue.FirstLevel) // the log of the first release has no entry that sets a level
-	return state
-}
-
 // SetLevel sets the slot's protocol version in the state.
 func (m *machine) SetLevel(level int) {
 	m.mu.Lock()

@@ -9,6 +9,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/health"
 )
@@ -215,7 +216,8 @@ func (m *mover) collectOutcomes(ctx context.Context) (anySucceeded bool) {
 func (m *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) (undeliverable bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	if err := m.slot.newBodyReader(ctx).read(lackingBodies(messages)); err != nil { // some bodies may be on disk
+	// Some bodies may be on disk.
+	if err := m.slot.newBodyReader(ctx).Read(segmentstore.LackingBodies(messages)); err != nil {
 		return false, err
 	}
 	lastMove, undeliverable, err := m.target.Transfer(ctx, messages)

@@ -9,6 +9,7 @@ import (
 
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/replication"
 )
@@ -205,7 +206,8 @@ func (s *Slot) repack(ctx context.Context, r *queue.Repack) error {
 		if !s.limits.Budget.Plan().MayInline(r.Partition.Queue) {
 			break
 		}
-		if err := s.newBodyReader(ctx).read(lackingBodies(bodies)); err != nil && !errors.Is(err, errBodyMoved) {
+		err := s.newBodyReader(ctx).Read(segmentstore.LackingBodies(bodies))
+		if err != nil && !errors.Is(err, segmentstore.ErrBodyMoved) {
 			readErr = err // the command is still safe: the state machine ignores bodies that are missing or wrong
 		}
 		inline := queue.Command{Partition: r.Partition, Kind: queue.KindInline, Inline: &queue.Inline{Bodies: bodies}}

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 )
 
@@ -142,12 +143,14 @@ func (s *Slot) readableMessages(ctx context.Context, salvage queue.Salvage, segm
 	copies [][]byte) []queue.Peeked {
 	reader := s.newBodyReader(ctx)
 	if segment.IsBodySegment() { // it stores the bodies of messages whose other fields are elsewhere
-		return salvage.ReadableBodies(segment, copies, reader.readSegment)
+		return salvage.ReadableBodies(segment, copies, func(other *queue.Segment) ([]byte, error) {
+			return s.readSegment(ctx, other)
+		})
 	}
 	// These messages may refer to bodies in other segments, and the damage may be in such a reference.
 	messages := salvage.Readable(segment, copies)
-	if err := reader.read(lackingBodies(messages)); err != nil {
-		return onlyWithBodies(messages) // leaves out those whose bodies could not be read
+	if err := reader.Read(segmentstore.LackingBodies(messages)); err != nil {
+		return segmentstore.OnlyWithBodies(messages) // leaves out those whose bodies could not be read
 	}
 	return messages
 }

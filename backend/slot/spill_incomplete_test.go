@@ -13,6 +13,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
+	"chasqui/backend/stoppedslot"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 	"chasqui/node/replication"
@@ -90,7 +91,7 @@ func messagesIn(t *testing.T, disk *memdisk.Disk, folder string) (messages int) 
 	defer stopped.Close()
 	require.NoError(t, stopped.Damage)
 	require.Equal(t, []uint32{1}, stopped.Numbers())
-	read, err := ReadStopped(host, stopped, 1)
+	read, err := stoppedslot.Read(host, stopped, 1)
 	require.NoError(t, err)
 	require.NoError(t, read.Messages(partition, func(found []queue.Peeked) error {
 		messages += len(found)

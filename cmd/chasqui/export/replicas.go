@@ -12,7 +12,7 @@ import (
 	"chasqui/backend/leaderless"
 	"chasqui/backend/queue"
 	"chasqui/backend/server"
-	"chasqui/backend/slot"
+	"chasqui/backend/stoppedslot"
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/identity"
 	"chasqui/node/replication"
@@ -27,7 +27,7 @@ type replica struct {
 
 // replicaWithGaps is a copy of a slot that has been read, and whose messages have yet to be written.
 type replicaWithGaps struct {
-	*slot.Stopped
+	*stoppedslot.Replica
 	number uint32
 }
 
@@ -68,7 +68,7 @@ func latestOf(copies []replica) (latest [2]uint64) {
 // readAll writes the messages of all slots. Partitions that were on their way to another slot come last, because that
 // slot may have them too. Only replicas with gaps come after them.
 func (e *exporter) readAll(ctx context.Context, hosts []*datadir.Stopped) error {
-	var moving []*slot.Stopped
+	var moving []*stoppedslot.Replica
 	for i, copies := range e.slotCopies(hosts) {
 		found, err := e.readSlot(ctx, i+1, copies)
 		if err != nil {
@@ -103,7 +103,8 @@ func (e *exporter) readAll(ctx context.Context, hosts []*datadir.Stopped) error 
 // readSlot writes the messages of one slot, and returns the copies that have partitions on their way to other slots.
 // The copy that has come furthest is enough if it is whole, or if the logs of all copies are together. Otherwise the
 // others may have what it lacks.
-func (e *exporter) readSlot(ctx context.Context, slotNumber int, copies []replica) (moving []*slot.Stopped, err error) {
+func (e *exporter) readSlot(ctx context.Context, slotNumber int,
+	copies []replica) (moving []*stoppedslot.Replica, err error) {
 	slices.SortStableFunc(copies, func(a, b replica) int {
 		latestA, latestB := a.Replicas.Latest(a.number), b.Replicas.Latest(b.number)
 		return slices.Compare(latestB[:], latestA[:])
@@ -113,7 +114,7 @@ func (e *exporter) readSlot(ctx context.Context, slotNumber int, copies []replic
 	last := uint64(0)
 	for _, one := range copies {
 		last = max(last, one.Replicas.Latest(one.number)[1])
-		read, err := slot.ReadStopped(one.Host, one.Replicas, one.number, othersOf(copies, one)...)
+		read, err := stoppedslot.Read(one.Host, one.Replicas, one.number, othersOf(copies, one)...)
 		if err != nil {
 			damaged = append(damaged, err.Error())
 			continue
@@ -143,7 +144,7 @@ func (e *exporter) readSlot(ctx context.Context, slotNumber int, copies []replic
 }
 
 // describeUnread says which stored messages of a replica could not be read.
-func describeUnread(number uint32, read *slot.Stopped) []string {
+func describeUnread(number uint32, read *stoppedslot.Replica) []string {
 	if read.Unread == 0 {
 		return nil
 	}
@@ -165,7 +166,7 @@ func othersOf(copies []replica, one replica) (others []replication.Copy) {
 
 // readPartitions writes the messages of all partitions of a replica that were not read from another one. A replica
 // with gaps may be out of date about where a partition is, so all its partitions are read.
-func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotNumber int) error {
+func (e *exporter) readPartitions(ctx context.Context, read *stoppedslot.Replica, slotNumber int) error {
 	settings := read.Queues()
 	for _, id := range slices.SortedFunc(maps.Keys(settings), queue.PartitionID.Compare) {
 		if ctx.Err() != nil {

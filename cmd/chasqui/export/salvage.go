@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/slot"
+	"chasqui/backend/stoppedslot"
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/frontend"
 	"chasqui/frontend/encryption"
@@ -23,7 +23,7 @@ const (
 )
 
 // describeGaps says what a replica has lost.
-func describeGaps(number uint32, read *slot.Stopped) (lines []string) {
+func describeGaps(number uint32, read *stoppedslot.Replica) (lines []string) {
 	gaps := read.Gaps()
 	for _, gap := range gaps[:min(len(gaps), gapsShownMax)] {
 		lines = append(lines, fmt.Sprintf("replica %d: %v", number, gap))
@@ -44,7 +44,7 @@ func describeGaps(number uint32, read *slot.Stopped) (lines []string) {
 // readWithGaps writes the messages of a replica whose log has gaps. It must come after the intact replicas, whose
 // copies of a message are not in doubt.
 func (e *exporter) readWithGaps(ctx context.Context, one replicaWithGaps) error {
-	read := one.Stopped
+	read := one.Replica
 	defer func() { e.mayBeDuplicates = false }()
 	e.mayBeDuplicates = true
 	for _, id := range read.OpenMigrants() {
@@ -55,7 +55,7 @@ func (e *exporter) readWithGaps(ctx context.Context, one replicaWithGaps) error 
 		return err
 	}
 	e.damaged = append(e.damaged, describeUnread(one.number, read)...)
-	return read.Salvaged(func(batch *slot.SalvagedBatch) error {
+	return read.Salvaged(func(batch *stoppedslot.SalvagedBatch) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/slot"
+	"chasqui/backend/stoppedslot"
 )
 
 // A message that was moving when its host stopped is exported with its source, where it still has its position. A
@@ -24,7 +24,7 @@ type replayInTransit struct {
 }
 
 // readMessages writes the messages of a partition if its queue is selected, and holds back those in transit.
-func (e *exporter) readMessages(ctx context.Context, read *slot.Stopped, id queue.PartitionID,
+func (e *exporter) readMessages(ctx context.Context, read *stoppedslot.Replica, id queue.PartitionID,
 	its *queue.Settings) error {
 	targets := read.ReplayTargets(id)
 	needed := e.selects(its.Account, its.Name)

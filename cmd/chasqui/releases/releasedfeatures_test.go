@@ -268,7 +268,7 @@ func awaitNewestLevel(d *drill.Drill) {
 
 // replayLog has the lines of a server log that show how Raft entries were applied, by the name of the Raft group.
 type replayLog struct {
-	// Applied has the commands and results of each entry of a slot (slot.ApplyLog), by its index.
+	// Applied has the commands and results of each entry of a slot (package applylog), by its index.
 	Applied map[string]map[uint64]string `json:"applied"`
 	// Digests has the first hash of the whole state, with its index. A replica may skip the later ones.
 	Digests map[string]string `json:"digests"`

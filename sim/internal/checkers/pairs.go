@@ -52,7 +52,7 @@ type process struct {
 	incarnation uint64
 }
 
-// appliedCommand has the parts of a command in the log of backend/slot/applylog.go.
+// appliedCommand has the parts of a command in the log of backend/applylog.
 type appliedCommand struct {
 	kind, queue, partition string
 	output                 []string

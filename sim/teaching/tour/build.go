@@ -16,7 +16,7 @@ import (
 // counted are the folders whose blocks are recorded. Of these, the simulator alone needs uncounted.
 var (
 	counted   = []string{"backend/", "frontend/", "metadata/", "node/"}
-	uncounted = []string{"node/virtual/", "backend/slot/applylog.go"}
+	uncounted = []string{"node/virtual/", "backend/applylog/"}
 )
 
 // Build makes a program for the simulator that says what it runs. The sources stay as they are: the compiler gets

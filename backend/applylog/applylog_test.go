@@ -1,4 +1,4 @@
-package slot
+package applylog
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ import (
 func TestApplyLogSaysWhatWasDone(t *testing.T) {
 	var out bytes.Buffer
 	var named string // the latest commands with the names
-	audit := ApplyLog(slog.New(slog.NewTextHandler(&out, nil)), "slot-3")
+	audit := New(slog.New(slog.NewTextHandler(&out, nil)), "slot-3")
 	machine := queue.NewState()
 	partition := queue.PartitionID{Queue: 7, Partition: 1}
 	apply := func(index uint64, nowMs int64, commands ...queue.Command) string {

@@ -1,4 +1,4 @@
-package slot
+package applylog
 
 import (
 	"bytes"
@@ -185,7 +185,7 @@ func (r *auditedRun) applyIn(slot int, id queue.PartitionID, c queue.Command) *q
 	results := r.machines[slot].Apply(atMs, operations)
 	var line bytes.Buffer
 	index, group := uint64(len(r.entries)+1), fmt.Sprint("slot-", slot)
-	ApplyLog(slog.New(slog.NewTextHandler(&line, nil)), group)(index, atMs, operations, results)
+	New(slog.New(slog.NewTextHandler(&line, nil)), group)(index, atMs, operations, results)
 	_, quoted, _ := strings.Cut(strings.TrimSpace(line.String()), "commands=")
 	commands, err := strconv.Unquote(quoted)
 	if err != nil {
@@ -309,7 +309,9 @@ func (r *auditedRun) spill(id queue.PartitionID) {
 		}
 		for _, repack := range state.Repacks(0) {
 			bodies := repack.Next(0)
-			r.readBodies(lackingBodies(bodies)...)
+			for i := range bodies {
+				r.readBodies(&bodies[i])
+			}
 			r.apply(repack.Partition, queue.Command{Kind: queue.KindInline, Inline: &queue.Inline{Bodies: bodies}})
 		}
 	}

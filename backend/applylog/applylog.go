@@ -1,19 +1,6 @@
-package slot
-
-import (
-	"encoding/hex"
-	"fmt"
-	"log/slog"
-	"strconv"
-	"strings"
-
-	"chasqui/backend/queue"
-)
-
-// ApplyLog returns a function for replication.Config.Audit that writes one line to log for each Raft entry that a
-// replica has applied. group is the name of the slot's Raft group. linearizability.Audit uses these lines to compare
-// the responses that clients got with the commands that were executed, on a simulated or a real cluster. The lines
-// contain no message bodies and no receipt handles. A line is
+// Package applylog writes one line to the server log for each Raft entry that a replica of a slot has applied.
+// linearizability.Audit uses these lines to compare the responses that clients got with the commands that were
+// executed, on a simulated or a real cluster. The lines contain no message bodies and no receipt handles. A line is
 //
 //	msg=applied group=slot-3 index=17 at=1700000000000 commands="COMMAND;COMMAND..."
 //
@@ -27,7 +14,21 @@ import (
 // that clients choose, every byte except letters, digits, '.', '_' and '-' is written as %XX.
 //
 // The simulator compares the lines of two releases. So existing fields must keep their order, and new fields come last.
-func ApplyLog(log *slog.Logger, group string) func(index uint64, nowMs int64, operations [][]byte, results []any) {
+package applylog
+
+import (
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+
+	"chasqui/backend/queue"
+)
+
+// New returns a function for replication.Config.Audit that writes the lines to log. group is the name of the slot's
+// Raft group.
+func New(log *slog.Logger, group string) func(index uint64, nowMs int64, operations [][]byte, results []any) {
 	return func(index uint64, nowMs int64, operations [][]byte, results []any) {
 		var text appliedText
 		for i, operation := range operations {

@@ -2,13 +2,13 @@ package slot
 
 import (
 	"encoding/binary"
-	"errors"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
+	"chasqui/backend/stoppedslot"
 	"chasqui/node/memdisk"
 	"chasqui/node/replication"
 )
@@ -23,19 +23,18 @@ func TestAStoppedSlotStillHasItsBacklog(t *testing.T) {
 		require.NoError(t, s.replica.Snapshot())
 		s.sendNumbers(t, messages/2, messages)
 		require.Positive(t, s.store.Len())
+		freeze := queue.Command{Kind: queue.KindMigrate, Migrate: &queue.Migrate{Step: queue.Freeze, Migration: 9}}
+		require.Equal(t, queue.OK, s.do(t, freeze).Code) // the partition was about to go to another slot
+		require.NoError(t, s.replica.Flush())
 
 		host := s.host
 		host.Disk = host.Disk.(*memdisk.Disk).CrashKeepingEverything()
 		replicas, err := replication.OpenStopped(host, "journal", "snapshots")
 		require.NoError(t, err)
 		defer func() { require.NoError(t, replicas.Close()) }()
-		stopped, err := ReadStopped(host, replicas, 1)
+		stopped, err := stoppedslot.Read(host, replicas, 1)
 		require.NoError(t, err)
 
-		// The partition was about to go to another slot.
-		freeze := queue.Command{Kind: queue.KindMigrate, Partition: partition, Migrate: &queue.Migrate{Step: queue.Freeze,
-			Migration: 9}}
-		require.Equal(t, queue.OK, stopped.state.Apply(stopped.NowMs, [][]byte{freeze.Encode()})[0].(*queue.Result).Code)
 		require.Empty(t, stopped.Queues())
 		require.True(t, stopped.HasMigrants())
 		require.Empty(t, stopped.OpenMigrants())
@@ -51,7 +50,5 @@ func TestAStoppedSlotStillHasItsBacklog(t *testing.T) {
 		}))
 		require.Equal(t, uint64(messages), next)
 		require.Zero(t, stopped.Unread)
-		_, err = (*stoppedMachine)(stopped).Snapshot()
-		require.ErrorIs(t, err, errors.ErrUnsupported)
 	})
 }

@@ -1,4 +1,4 @@
-package slot
+package stoppedslot
 
 import (
 	"maps"
@@ -8,9 +8,8 @@ import (
 	"chasqui/node/replication"
 )
 
-// When messages are exported from a stopped replica (recovery_stopped.go), its Raft log may have gaps of damaged
-// entries. The entries after a gap cannot be applied. A delete identifies its message by a sequence number, and nobody
-// knows how many numbers the lost sends have used:
+// The Raft log of a stopped replica may have gaps of damaged entries. The entries after a gap cannot be applied. A
+// delete identifies its message by a sequence number, and nobody knows how many numbers the lost sends have used:
 //
 //	the log       send A    [lost: send B]    send C    send D    delete 3
 //	the truth     A is 1          B is 2      C is 3    D is 4    C is deleted
@@ -51,10 +50,10 @@ type salvagedMessage struct {
 	mayBeRejected bool
 }
 
-var _ replication.Salvager = (*stoppedMachine)(nil)
+var _ replication.Salvager = (*machine)(nil)
 
 // Skip implements replication.Salvager. It records a gap, whose commands may have removed any message collected so far.
-func (m *stoppedMachine) Skip(gap replication.Gap) {
+func (m *machine) Skip(gap replication.Gap) {
 	s := &m.salvaged
 	if s.partitions == nil {
 		s.partitions = map[queue.PartitionID]*salvagedPartition{}
@@ -68,7 +67,7 @@ func (m *stoppedMachine) Skip(gap replication.Gap) {
 }
 
 // salvageEntry collects the commands of a Raft entry after a gap.
-func (m *stoppedMachine) salvageEntry(nowMs int64, operations [][]byte) {
+func (m *machine) salvageEntry(nowMs int64, operations [][]byte) {
 	s := &m.salvaged
 	s.nowMs = nowMs
 	if s.resumedMs == 0 {
@@ -95,7 +94,7 @@ func (m *stoppedMachine) salvageEntry(nowMs int64, operations [][]byte) {
 
 // salvageImport applies a command that brings data of a partition that migrates to this slot. That is safe even after a
 // gap, because imported messages carry their own sequence numbers.
-func (m *stoppedMachine) salvageImport(c *queue.Command) {
+func (m *machine) salvageImport(c *queue.Command) {
 	result := m.state.ApplyCommand(0, c) // time 0 keeps the state's clock, so that no message expires
 	m.releaseStored()                    // frees the memory of imported segments that are on disk
 	s := &m.salvaged
@@ -205,10 +204,10 @@ func (s *salvage) withoutDeleted(id queue.PartitionID, found []queue.Peeked) []q
 
 // Gaps returns the lost parts of the Raft log. If there are any, Messages and Log return the messages as of the first
 // gap, and each of these may have been removed since. Salvaged returns the later messages.
-func (s *Stopped) Gaps() []replication.Gap { return s.salvaged.gaps }
+func (s *Replica) Gaps() []replication.Gap { return s.salvaged.gaps }
 
 // LostMigrations returns the partitions that migrated to the slot after a gap, and whose messages cannot be read.
-func (s *Stopped) LostMigrations() []queue.PartitionID { return s.salvaged.lostMigrations }
+func (s *Replica) LostMigrations() []queue.PartitionID { return s.salvaged.lostMigrations }
 
 // SalvagedBatch has messages that arrived in one partition after the first gap. Their sequence numbers are unknown.
 type SalvagedBatch struct {
@@ -222,7 +221,7 @@ type SalvagedBatch struct {
 
 // Salvaged calls the function use with the messages that arrived after the first gap, partition by partition, in the
 // order of their arrival. It stops at the function's first error.
-func (s *Stopped) Salvaged(use func(*SalvagedBatch) error) error {
+func (s *Replica) Salvaged(use func(*SalvagedBatch) error) error {
 	for _, id := range slices.SortedFunc(maps.Keys(s.salvaged.partitions), queue.PartitionID.Compare) {
 		p := s.salvaged.partitions[id]
 		mayBeDuplicate := func(i int) bool {

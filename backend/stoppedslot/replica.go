@@ -1,4 +1,10 @@
-package slot
+// Package stoppedslot reads a slot from the data directory of a host that is not running. After a disaster,
+// "chasqui export" rescues messages with it.
+//
+// [Read] rebuilds the state from the snapshot and the Raft log, and [Replica] lists its messages. Both skip damaged
+// data instead of failing, because the remaining messages are still worth saving. salvage.go handles gaps in the Raft
+// log.
+package stoppedslot
 
 import (
 	"errors"
@@ -11,14 +17,9 @@ import (
 	"chasqui/node/replication"
 )
 
-// After a disaster, "chasqui export" rescues messages from the data directory of a host that is not running. This file
-// rebuilds the state of one slot from the snapshot and the Raft log there, and lists its messages. It skips damaged
-// data instead of failing, because the remaining messages are still worth saving. recovery_salvage.go handles gaps in
-// the Raft log.
-
-// Stopped is one replica of a slot, as read from the data directory of a stopped host. It never changes the stored
+// Replica is one replica of a slot, as read from the data directory of a stopped host. It never changes the stored
 // data.
-type Stopped struct {
+type Replica struct {
 	replication.ReplicaProgress
 	// Unread counts the unreadable segments (batches of messages on disk): those that Messages and Log have found damaged
 	// or missing.
@@ -30,25 +31,23 @@ type Stopped struct {
 	salvaged salvage
 }
 
-// ReadStopped reads one replica from a stopped host. number identifies it among the host's replicas. others are further
+// Read reads one replica from a stopped host. number identifies it among the host's replicas. others are further
 // copies of the same slot, which may have Raft entries that this replica has lost.
-func ReadStopped(
-	host node.Host, replicas *replication.Stopped, number uint32, others ...replication.Copy,
-) (*Stopped, error) {
-	s := &Stopped{state: newState()}
+func Read(host node.Host, replicas *replication.Stopped, number uint32, others ...replication.Copy) (*Replica, error) {
+	s := &Replica{state: queue.NewReplicaState()}
 	var err error
 	const readOnly = 0 // Open takes the size of new files, and 0 opens the store read-only
 	s.store, err = segmentstore.Open(host, replicas.Dir(number), readOnly)
 	if err != nil {
 		return nil, err
 	}
-	// Read restores the snapshot and replays the Raft log into s, which stoppedMachine turns into a state machine.
-	s.ReplicaProgress, err = replicas.Read(number, (*stoppedMachine)(s), others...)
+	// Read restores the snapshot and replays the Raft log into s, which machine turns into a state machine.
+	s.ReplicaProgress, err = replicas.Read(number, (*machine)(s), others...)
 	return s, err
 }
 
 // Queues returns the partitions, with the settings of their queues.
-func (s *Stopped) Queues() map[queue.PartitionID]queue.Settings {
+func (s *Replica) Queues() map[queue.PartitionID]queue.Settings {
 	all := map[queue.PartitionID]queue.Settings{}
 	for _, id := range s.state.Partitions() {
 		all[id], _ = s.state.Settings(id)
@@ -57,12 +56,12 @@ func (s *Stopped) Queues() map[queue.PartitionID]queue.Settings {
 }
 
 // HasMigrants reports whether partitions were migrating from or to another slot when the host stopped.
-func (s *Stopped) HasMigrants() bool { return len(s.state.Migrants()) > 0 }
+func (s *Replica) HasMigrants() bool { return len(s.state.Migrants()) > 0 }
 
 // OpenMigrants makes the migrating partitions readable like all others. It returns the partitions that it cannot open,
 // because they had not arrived completely. For any migrating partition, the other slot of the migration may have a
 // newer copy.
-func (s *Stopped) OpenMigrants() (incomplete []queue.PartitionID) { return s.state.OpenMigrants() }
+func (s *Replica) OpenMigrants() (incomplete []queue.PartitionID) { return s.state.OpenMigrants() }
 
 // atLastEntry is the time with which the state is read. It stands for the time of the last applied entry.
 const atLastEntry = 0
@@ -70,26 +69,26 @@ const atLastEntry = 0
 // Messages calls the function use with the messages of a partition, in batches, and stops at its first error. It leaves
 // out messages whose retention had ended when the host stopped. For a consumer group of a message log, it lists only
 // the messages that the group has already loaded from the log; see Log for the others.
-func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error) error {
+func (s *Replica) Messages(id queue.PartitionID, use func([]queue.Peeked) error) error {
 	unread := map[queue.SegmentID]bool{}
 	defer func() { s.Unread += len(unread) }()
-	readSegment := func(segment *queue.Segment) ([]byte, error) {
-		if segment.Records != nil {
-			return segment.Records, nil
+	readCopy := func(segment *queue.Segment) ([][]byte, error) {
+		records := segment.Records
+		if records == nil {
+			records, _ = s.store.ReadDamaged(segment)
 		}
-		records, _ := s.store.ReadDamaged(segment) // each body has its own checksum, so intact bodies can be used
-		return records, nil
+		return [][]byte{records}, nil
 	}
-	reader := bodyReader{store: s.store, findSegment: s.state.BodySegment, readSegment: readSegment}
+	reader := segmentstore.BodyReader{Store: s.store, FindSegment: s.state.BodySegment, ReadCopies: readCopy}
 	// visit reads the bodies that are on disk, and passes on the messages that are then complete.
 	visit := func(found []queue.Peeked) error {
 		found = s.salvaged.withoutDeleted(id, found) // those that were deleted after a gap in the Raft log
-		if reader.read(lackingBodies(found)) != nil {
-			for _, m := range lackingBodies(found) { // the messages that still lack their bodies
+		if reader.Read(segmentstore.LackingBodies(found)) != nil {
+			for _, m := range segmentstore.LackingBodies(found) { // the messages that still lack their bodies
 				unread[m.BodyRef().Segment] = true
 			}
 		}
-		return use(onlyWithBodies(found))
+		return use(segmentstore.OnlyWithBodies(found))
 	}
 
 	readRecords := func(segment *queue.Segment) ([]byte, error) {
@@ -119,17 +118,17 @@ func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error)
 }
 
 // KeptMessages returns how many deleted messages a partition keeps. Messages leaves them out.
-func (s *Stopped) KeptMessages(id queue.PartitionID) int { return s.state.KeptMessages(id) }
+func (s *Replica) KeptMessages(id queue.PartitionID) int { return s.state.KeptMessages(id) }
 
 // ReplayTargets returns the queues to which some of a partition's Messages were being replayed, by their sequence
 // numbers.
-func (s *Stopped) ReplayTargets(id queue.PartitionID) map[uint64]queue.Target {
+func (s *Replica) ReplayTargets(id queue.PartitionID) map[uint64]queue.Target {
 	return s.state.ReplayTargets(id)
 }
 
 // readOrSkip returns the bytes of a segment. If they cannot be read, it counts the segment and returns neither bytes
 // nor an error, so that the caller continues with the next segment.
-func (s *Stopped) readOrSkip(segment *queue.Segment) ([]byte, error) {
+func (s *Replica) readOrSkip(segment *queue.Segment) ([]byte, error) {
 	records, err := s.store.Get(segment)
 	if err != nil {
 		s.Unread++
@@ -143,7 +142,7 @@ func (s *Stopped) readOrSkip(segment *queue.Segment) ([]byte, error) {
 //
 // Log calls visit with the messages in batches. passed[i] has the queue IDs of the readers that have already loaded,
 // skipped or deleted found[i].
-func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, passed [][]uint64) error) error {
+func (s *Replica) Log(id queue.PartitionID, visit func(found []queue.Peeked, passed [][]uint64) error) error {
 	if s.captured == nil {
 		s.captured = s.state.CaptureStopped()
 	}
@@ -183,11 +182,11 @@ func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, pas
 	return nil
 }
 
-// stoppedMachine is the replication.StateMachine of a Stopped.
-type stoppedMachine Stopped
+// machine is the replication.StateMachine of a Replica.
+type machine Replica
 
 // Apply executes the commands of a Raft entry. After a gap in the log it only collects their messages.
-func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
+func (m *machine) Apply(now int64, operations [][]byte) []any {
 	if len(m.salvaged.gaps) > 0 {
 		m.salvageEntry(now, operations)
 		return make([]any, len(operations))
@@ -198,7 +197,7 @@ func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
 }
 
 // releaseStored frees the memory of the segments that the replay has created, if the disk already has them.
-func (m *stoppedMachine) releaseStored() {
+func (m *machine) releaseStored() {
 	for _, segment := range m.state.TakeClosedSegments() {
 		if m.store.Complete(segment) {
 			m.state.ReleaseRecords(&segment)
@@ -207,10 +206,10 @@ func (m *stoppedMachine) releaseStored() {
 }
 
 // Snapshot always fails, because a snapshot would be written to the data directory.
-func (*stoppedMachine) Snapshot() (replication.Snapshot, error) { return nil, errors.ErrUnsupported }
+func (*machine) Snapshot() (replication.Snapshot, error) { return nil, errors.ErrUnsupported }
 
 // Restore replaces the state.
-func (m *stoppedMachine) Restore(r io.Reader) error { return m.state.Restore(r) }
+func (m *machine) Restore(r io.Reader) error { return m.state.Restore(r) }
 
 // SetLevel sets the slot's protocol version in the state.
-func (m *stoppedMachine) SetLevel(level int) { m.state.SetLevel(level) }
+func (m *machine) SetLevel(level int) { m.state.SetLevel(level) }
