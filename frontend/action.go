@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"chasqui/backend/partitions"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -81,7 +82,7 @@ func (s *Server) executeAdmitted(ctx context.Context, c *caller, action *protoco
 	return response, err
 }
 
-// admit calls run as one request in flight, with the request timeout and a trace span. It returns errOverloaded instead
+// admit calls run as one request in flight, with the request timeout and a trace span. It returns ErrOverloaded instead
 // if the server is at its limit. Checking permissions is left to run. nameQueue returns the request's queue for the
 // span.
 func (s *Server) admit(ctx context.Context, state *requestState, nameQueue queueNamer, action *protocol.Action,
@@ -92,7 +93,7 @@ func (s *Server) admit(ctx context.Context, state *requestState, nameQueue queue
 	}
 
 	if !s.admission.enter(action.Priority, state.account) {
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	}
 	defer s.admission.leave(state.account)
 
@@ -100,7 +101,7 @@ func (s *Server) admit(ctx context.Context, state *requestState, nameQueue queue
 		// A receive sets its own deadline, because it may wait for messages. It is rejected here if its client's address has
 		// no memory left for the response.
 		if s.conns.Overfull(clientSourceOf(ctx)) {
-			return nil, errOverloaded
+			return nil, apierror.ErrOverloaded
 		}
 	} else {
 		var cancel context.CancelFunc
@@ -189,9 +190,4 @@ var operations = map[string]operation{
 	"StartMessageMoveTask":       {(*Server).authorizeMove, protocol.Typed((*Server).startMessageMoveTask)},
 	"CancelMessageMoveTask":      {(*Server).authorizeCancel, protocol.Typed((*Server).cancelMessageMoveTask)},
 	"ListMessageMoveTasks":       {(*Server).authorizeListTasks, protocol.Typed((*Server).listMessageMoveTasks)},
-
-	protocol.ScanAction: {(*Server).authorizeScan, protocol.Typed((*Server).scanMessages)},
-	protocol.TakeAction: {(*Server).authorizeTake, protocol.Typed((*Server).takeMessages)},
-
-	protocol.TraceAction: {(*Server).authorizeTrace, protocol.Typed((*Server).traceMessage)},
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryActionIsClassified(t *testing.T) {
-	for name := range operations {
+	for name := range newWorld(t).withServices(t).services.operations {
 		assert.True(t, consequence.Classifies(name), "%s needs a row in frontend/consequence/actions.go", name)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/metadata"
@@ -92,7 +93,7 @@ func (s *Server) keyOf(claim *auth.Claim) (*auth.Key, error) {
 // It skips that if claim is nil.
 //
 // Authenticated requests have a memory budget of their own. authenticate finally moves the request to that budget, and
-// returns errOverloaded if the budget is used up.
+// returns ErrOverloaded if the budget is used up.
 func (s *Server) authenticate(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
 	c.bodyBytes = len(body)
 	c.began = s.host.Clock.Now()
@@ -108,7 +109,7 @@ func (s *Server) authenticate(c *caller, r *http.Request, claim *auth.Claim, key
 		c.account = principal.Account()
 	}
 	if !connectionOf(r).markAuthenticated() {
-		return errOverloaded
+		return apierror.ErrOverloaded
 	}
 	return nil
 }

@@ -211,7 +211,8 @@ func TestANewRightHoldsAtOnce(t *testing.T) {
 
 // Schedules have the bodies of messages, and the handles that delete them.
 func TestSchedulesAreForThoseWhoMayReceive(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
+	w := newWorld(t)
+	identities, root, ann, _ := protect(w, w.withServices(t))
 	root.May("CreateQueue", document{"QueueName": "q"})
 	asked := document{
 		"QueueUrl": "http://sqs.test/" + testAccount + "/q", "AttributeNames": []string{schedulesAttribute},
@@ -231,7 +232,8 @@ func TestSchedulesAreForThoseWhoMayReceive(t *testing.T) {
 }
 
 func TestEveryActionNeedsARight(t *testing.T) {
-	_, root, ann, _ := protected(t, newWorld(t))
+	w := newWorld(t)
+	_, root, ann, _ := protect(w, w.withServices(t))
 	root.May("CreateQueue", document{"QueueName": "q"})
 	arn := serverOf(root).queueARN(testAccount, "q")
 	request := document{
@@ -241,7 +243,7 @@ func TestEveryActionNeedsARight(t *testing.T) {
 	files, err := filepath.Glob("protocol/testdata/sdk/*.request.snap")
 	require.NoError(t, err)
 	files = append(files, protocol.ScanAction, protocol.TakeAction, protocol.TraceAction) // no SDK has them
-	require.Len(t, operations, len(files))
+	require.Len(t, serverOf(root).services.operations, len(files))
 	for _, caller := range []frontendtest.Signer{ann, root} {
 		for _, file := range files {
 			action, _, _ := strings.Cut(filepath.Base(file), ".")

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 )
 
@@ -29,7 +30,7 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 	}
 	conn := connectionOf(r)
 	if s.awaitUpload(c, r, conn) != nil {
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	}
 
 	pieces, bytesRead, err := s.buffers.read(r.Body, size)
@@ -37,7 +38,7 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 	readFailed := err != nil && !errors.Is(err, io.EOF)
 	switch {
 	case wasEvicted:
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	case bytesRead > protocol.BodyBytesMax:
 		return nil, errBodyTooLarge
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -52,7 +53,7 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		return c.address(), c.claimedKeyID, r.URL.Path + guessQueue(body)
 	}
 	if s.cpuTurnstile.Pass(r.Context(), bytesRead, fairnessKeys) != nil {
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	}
 	return body, nil
 }

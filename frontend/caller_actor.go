@@ -5,12 +5,17 @@ import (
 	"net"
 
 	"chasqui/backend/queue"
-	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
 )
 
 // A queue remembers who has received a message last if it has a dead-letter queue, and who has deleted a message if it
-// keeps deleted messages (backend/queue/trail.go). This file names the sender of a request for that.
+// keeps deleted messages (backend/queue/trail.go). This file names the sender of a request for that, and for audits.
+
+// actor describes the caller of an action for an audit event.
+func (c *caller) actor(action string) *catalog.Actor {
+	return &catalog.Actor{ARN: c.principal.ARN(), KeyID: c.principal.KeyID(), Operator: c.operator, Address: c.address(),
+		RequestID: c.requestID, Action: action}
+}
 
 // ReportsFailure implements partitions.Actor.
 func (state *requestState) ReportsFailure() bool { return state.failure != "" }
@@ -46,12 +51,4 @@ func (c *caller) nameFor(record *catalog.Queue) string {
 		name += " at " + host
 	}
 	return name
-}
-
-// failureOfTake returns the cause of the dead letters that a take makes. by names its caller.
-func failureOfTake(take *peek.Take, by string) string {
-	if take.Action != peek.DeadLetter {
-		return ""
-	}
-	return "moved to the dead-letter queue by " + by
 }

@@ -91,7 +91,6 @@
 //	auth_origins.go        rejects cross-origin requests of browsers
 //	policy.go              validates and stores the attribute Policy
 //	policy_permissions.go  AddPermission and RemovePermission
-//	audit.go               audit events
 //	audit_rejections.go    logs rejected requests, and delays clients that guess credentials
 //
 // Protection against overload:
@@ -137,21 +136,11 @@
 //	observe_keyuses.go       what each access key is used for
 //	observe_billing.go       counts billable requests
 //
-// Operators and the web console:
+// Callers that need no signature, and the names of callers:
 //
-//	operator_console.go    executes actions for a user of the web console
-//	operator_transport.go  executes actions for code in this process
-//	operator_api.go        the two ways to a scan and a take: API actions, and RPC methods
-//	operator_scan.go       lists messages without receiving them
-//	operator_peek.go       decrypts them, and converts them for operators
-//	operator_trace.go      follows a message through a topic or a queue
-//	operator_take.go       deletes or moves chosen messages
-//	operator_move.go       finds where they move, and changes them on the way
-//	operator_caps.go       stops their moves at the cap of a destination
-//	operator_kept.go       replays or erases the deleted messages that a queue keeps
-//	operator_failed.go     lets them reach the failed deliveries that a subscription keeps
-//	caller_actor.go        names who has received or deleted a message
-//	operator_remove.go     checks and audits their removal
+//	caller_visitor.go    executes actions for a user of the web console
+//	caller_transport.go  executes actions for code in this process
+//	caller_actor.go      names a caller in audit events, and in the trails of messages
 //
 // Services (frontend/services). This package imports none of them:
 //

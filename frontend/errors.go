@@ -77,8 +77,7 @@ var (
 		"The messages in this queue are encrypted, and this frontend has no keyring that can decrypt them.")
 	errMetricsNeedTLS = apierror.New(apierror.AccessDenied,
 		"Queue metrics require an access key, which must be sent over TLS: use https.")
-	errThrottled  = apierror.New(apierror.Throttled, "The request was denied due to request throttling.")
-	errOverloaded = apierror.NotCarriedOut("The service is overloaded. The request was not carried out. Try again.")
+	errThrottled = apierror.New(apierror.Throttled, "The request was denied due to request throttling.")
 )
 
 func invalidParameter(value, parameter, reason string) error {
@@ -214,7 +213,7 @@ func apiErrorOf(err error) *apierror.Error {
 	case errors.Is(err, partitions.ErrChanged):
 		return apierror.ErrNotDone // the queue has changed again during the retry
 	case errors.Is(err, partitions.ErrOverloaded):
-		return errOverloaded
+		return apierror.ErrOverloaded
 	case errors.Is(err, partitions.ErrTooManySchedules):
 		return apierror.New(apierror.OverLimit, "The queue has reached the maximum number of schedules.")
 	case errors.Is(err, partitions.ErrNotScheduleOwner):
@@ -317,6 +316,11 @@ func requestError(action *protocol.Action, err error) *apierror.Error {
 		return apierror.ErrNotDone
 	}
 	return apiErr
+}
+
+// mayHaveTakenEffect reports whether an operation that has returned err has succeeded or has an unknown outcome.
+func mayHaveTakenEffect(err error) bool {
+	return err == nil || apiErrorOf(err) == apierror.ErrUnknownOutcome
 }
 
 // isReadOnly reports whether an action changes nothing.

@@ -76,7 +76,7 @@ func TestCertainRefusalsSaySo(t *testing.T) {
 		{"the queue was deleted when a part was done", partitions.WrapPartial(partitions.ErrReplaced), open, certain},
 		{"a deadline somewhere", timeout, open, certain},
 		{"the client is gone", context.Canceled, open, certain},
-		{"more requests than the frontend takes", errOverloaded, certain, certain},
+		{"more requests than the frontend takes", apierror.ErrOverloaded, certain, certain},
 	} {
 		for action, want := range map[string]string{"SendMessage": c.writes, "GetQueueAttributes": c.reads,
 			"ListQueues": c.reads} {

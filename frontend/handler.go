@@ -215,7 +215,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 		return nil, nil, invalidAction(name)
 	}
 	if !s.admission.hasCapacity(action.Priority) { // checked early, so that the body need not be read
-		return nil, nil, errOverloaded
+		return nil, nil, apierror.ErrOverloaded
 	}
 
 	claim, key, err := s.parseCredentials(r) // claim is the parsed, not yet verified signature

@@ -179,7 +179,7 @@ func causeOf(failure error) string {
 	switch {
 	case errors.As(failure, &remote) && remote.Code == rpc.CodeOverloaded:
 		return remote.Message
-	case apiErr == errOverloaded:
+	case apiErr == apierror.ErrOverloaded:
 		return "a frontend is overloaded"
 	case apiErr == errNoKeyring:
 		return "a frontend does not have the encryption key for the messages"

@@ -32,7 +32,7 @@ func (s *Server) noteKeyUse(c *caller, action *protocol.Action, apiErr *apierror
 	switch {
 	case action == nil || !mayBeExecuted:
 		s.addKeyUse(c, catalog.RejectedRequests, "", "")
-	case action.Name == protocol.TraceAction: // it may name a topic; noteTraceUse has recorded what it has read
+	case action.Name == protocol.TraceAction: // it may name a topic; the search has recorded what it has read
 		s.addKeyUse(c, action.Name, "", "")
 	case c.authorizedQueue != nil: // the common case, which need not parse the queue's URL again
 		s.addKeyUse(c, action.Name, c.authorizedQueue.Account, c.authorizedQueue.Name)
@@ -51,16 +51,6 @@ func (s *Server) noteConsoleUse(c *caller, allowed string, record *catalog.Queue
 		s.addKeyUse(c, consoleAction, record.Account, record.Name)
 	} else {
 		s.addKeyUse(c, consoleAction, "", "")
-	}
-}
-
-// noteTraceUse records that a search has read the messages of a queue, a topic or a subscription. One request can read
-// many of them.
-func (s *Server) noteTraceUse(c *caller, record *catalog.Queue) {
-	if topic, _ := catalog.ParseTopicRecord(record.Name); topic != "" {
-		s.addServiceUse(c, s.services.topics.API().Name, protocol.TraceAction, record.Account, topic)
-	} else {
-		s.addKeyUse(c, protocol.TraceAction, record.Account, record.Name)
 	}
 }
 

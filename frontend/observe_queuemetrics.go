@@ -8,6 +8,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queuemetrics"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
@@ -52,7 +53,7 @@ func (s *Server) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
 func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.Buffer, error) {
 	defer s.scrapes.Add(-1)
 	if s.scrapes.Add(1) > scrapesMax {
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	}
 	filter, err := queuemetrics.ParseFilter(r.URL.Query())
 	if err != nil {

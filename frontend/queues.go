@@ -364,7 +364,7 @@ func (s *Server) addRestrictedAttributes(ctx context.Context, c *caller, record 
 		if err := authorizeReceive(); err != nil {
 			return err
 		}
-		v.schedules, err = s.describeSchedules(ctx, record)
+		v.schedules, err = s.services.describeSchedules(ctx, record)
 		if err != nil {
 			return err
 		}

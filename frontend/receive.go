@@ -12,6 +12,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
@@ -42,7 +43,7 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	// If the memory for responses is used up, and this queue has recently returned large ones, reject the request. That
 	// must happen before the receive, which makes messages invisible.
 	if s.conns.Full() && s.largeResponses.isMarked(record.ID, c.began) {
-		return nil, errOverloaded
+		return nil, apierror.ErrOverloaded
 	}
 	response, err := s.receiveFrom(ctx, &c.requestState, record, req,
 		func() *consumers.Consumer { return s.consumerStats(c, record) })
@@ -69,7 +70,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 		// too many long polls. One of its limits is per client address.
 		from := clientSourceOf(ctx)
 		if !s.admission.park(from, state.account) {
-			return nil, errOverloaded
+			return nil, apierror.ErrOverloaded
 		}
 		defer s.admission.unpark(from, state.account)
 	}
@@ -336,7 +337,7 @@ func deduplicationIDIn(record *catalog.Queue, m *queue.Message) string {
 	if record.FIFO && m.SourceARN != "" { // only a dead letter has a SourceARN
 		return protocol.MessageID(m.MessageID).String()
 	}
-	return trimDedupScope(m.DedupID)
+	return protocol.TrimDedupScope(m.DedupID)
 }
 
 // selectsAttribute reports whether one of the patterns matches the name of a message attribute. A pattern is a name,

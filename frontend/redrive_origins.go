@@ -8,6 +8,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/extension"
+	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
 )
 
@@ -51,7 +52,7 @@ func (s *Server) describeOrigins(ctx context.Context, c *caller,
 	}
 	for i := range oldest {
 		if from, ok := queue.OriginOf(oldest[i].SourceARN, oldest[i].SenderID); ok && origins[from].Name == "" {
-			origins[from] = extension.Origin{Name: OriginName(from), Queue: from}
+			origins[from] = extension.Origin{Name: peek.OriginName(from), Queue: from}
 		}
 	}
 	delete(origins, queue.Target{Account: record.Account, Name: record.Name}) // a queue may be its own dead-letter queue
@@ -73,12 +74,4 @@ func jsonList(names []string) string {
 	list := append([]string{}, sorted[:min(len(sorted), originsListedMax)]...) // not nil, which would be encoded as null
 	text, _ := json.Marshal(list)                                              // strings can always be encoded
 	return string(text)
-}
-
-// OriginName returns a dead letter's origin for display: the name of a queue, or "a subscriber of topic X".
-func OriginName(from queue.Target) string {
-	if topic, _ := catalog.ParseTopicRecord(from.Name); topic != "" {
-		return "a subscriber of topic " + topic
-	}
-	return from.Name
 }

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"bytes"
+	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/node"
 )
 
@@ -20,14 +22,17 @@ func TestEveryDeletionOfAScheduleIsAudited(t *testing.T) {
 	w := newWorld(t)
 	var log bytes.Buffer
 	w.Host.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: node.LevelAudit}))
-	s := w.frontend(t)
+	s := w.withServices(t)
 	url := s.Create("q", delayAttribute, "86400")
 	for _, name := range []string{"a", "b", "c"} {
 		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "x", "MessageAttributes": document{
 			scheduleAttribute: document{"DataType": "String", "StringValue": name + "; 0 3 1 1 *"}}})
 	}
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "no schedule", "DelaySeconds": 80000})
-	found := s.scanAll(t, url, peek.Scan{})
+	scanned := s.OK(protocol.ScanAction, document{"QueueUrl": url, "Request": `{"limit":10}`})
+	var page peek.Page
+	require.NoError(t, json.Unmarshal([]byte(scanned["Result"].(string)), &page))
+	found := page.Messages
 
 	first := document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle}
 	s.OK("DeleteMessage", first)

@@ -3,7 +3,6 @@ package frontend
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +18,7 @@ import (
 
 // A schedule is a message that its queue sends repeatedly, by a cron expression. A client creates it with SendMessage
 // and a special message attribute, and ends it by deleting the message. The queue's partitions do the sending. This
-// file parses the attribute, lists a queue's schedules, and audits their deletion.
+// file parses the attribute, and audits the creation and deletion of schedules.
 //
 // A schedule has two text forms:
 //
@@ -36,16 +35,6 @@ func findScheduleAttribute(m *protocol.OutgoingMessage) *protocol.MessageAttribu
 		return &m.Attributes[at]
 	}
 	return nil
-}
-
-// FormatSchedule converts a stored rule to the attribute's form. It returns "" for an empty rule.
-func FormatSchedule(rule string) string {
-	name, rest, _ := strings.Cut(rule, "\n")
-	zone, expression, _ := strings.Cut(rest, " ")
-	if name == "" {
-		return ""
-	}
-	return name + "; " + expression + "; " + zone
 }
 
 // splitSchedule returns the parts of a scheduleAttribute. The zone defaults to UTC.
@@ -106,6 +95,16 @@ func (s *Server) applySchedule(record *catalog.Queue, m *protocol.OutgoingMessag
 	return nil
 }
 
+// scheduleEvent is the name of the audit event that creates or replaces a schedule. It goes only to the audit log,
+// because any sender could otherwise push all other events out of the audit trail.
+const scheduleEvent = "PutSchedule"
+
+// eventOfSchedule returns the audit event for a send that creates or replaces the schedule with a stored rule.
+func (s *Server) eventOfSchedule(c *caller, record *catalog.Queue, rule string) *catalog.Event {
+	changed := map[string]string{"schedule": peek.FormatSchedule(rule)}
+	return s.audit.Event(c.actor(scheduleEvent), record, scheduleEvent, changed)
+}
+
 // auditScheduleDeleteAttempts runs before a delete. It marks the entries that delete schedules, and writes these
 // attempts to the audit log.
 func (s *Server) auditScheduleDeleteAttempts(ctx context.Context, c *caller, record *catalog.Queue,
@@ -120,12 +119,12 @@ func (s *Server) auditScheduleDeleteAttempts(ctx context.Context, c *caller, rec
 				return err
 			}
 			if len(found) > 0 {
-				entry.schedule = FormatSchedule(found[0].Schedule)
+				entry.schedule = peek.FormatSchedule(found[0].Schedule)
 			}
 		}
 		if entry.schedule != "" {
 			removal := catalog.Removal{Schedule: entry.schedule}
-			if err := s.auditRemovalAttempt(ctx, c.actor("DeleteSchedule"), record, removal); err != nil {
+			if err := s.audit.RemovalAttempt(ctx, c.actor("DeleteSchedule"), record, removal); err != nil {
 				return err
 			}
 		}
@@ -147,35 +146,11 @@ func mayBeSchedule(record *catalog.Queue, h partitions.Handle) bool {
 func (s *Server) auditDeletedSchedules(ctx context.Context, c *caller, record *catalog.Queue, entries []handleEntry,
 	failure error) {
 	for i := range entries {
-		if entry := &entries[i]; entry.schedule != "" {
+		entry := &entries[i]
+		err := cmp.Or(failure, entry.err)
+		if entry.schedule != "" && mayHaveTakenEffect(err) {
 			removal := catalog.Removal{Schedule: entry.schedule}
-			s.auditRemoval(ctx, c.actor("DeleteSchedule"), record, removal, cmp.Or(failure, entry.err))
+			s.audit.RemovalOutcome(ctx, c.actor("DeleteSchedule"), record, removal, err != nil)
 		}
 	}
-}
-
-// describeSchedules returns the queue attribute ChasquiSchedules: a JSON list of the queue's schedules. Once their
-// bodies add up to more than queue.ScanBytesMax, it omits further bodies.
-func (s *Server) describeSchedules(ctx context.Context, record *catalog.Queue) (string, error) {
-	schedules := []peek.Schedule{}
-	size := 0
-	request := &peek.Scan{Filter: peek.Filter{State: peek.Scheduled}, Limit: peek.ScanMax}
-	for done := false; !done; {
-		page, err := s.Scan(ctx, record, request)
-		if err != nil {
-			return "", err
-		}
-		for i := range page.Messages {
-			m := OperatorView(&page.Messages[i])
-			size += len(m.Body)
-			if size > queue.ScanBytesMax {
-				m.Body = ""
-			}
-			schedules = append(schedules, m.AsSchedule(s.host.QueueClock().Now()))
-		}
-		request.Cursor = page.Cursor
-		done = page.Done
-	}
-	text, err := json.Marshal(schedules)
-	return string(text), err
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"strings"
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
@@ -58,14 +57,14 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 		return nil, err
 	}
 	if send.Schedule != "" {
-		if err := s.auditAttempt(ctx, s.eventOfSchedule(c, record, send.Schedule)); err != nil {
+		if err := s.audit.Attempt(ctx, s.eventOfSchedule(c, record, send.Schedule)); err != nil {
 			return nil, err
 		}
 	}
 
 	sent, err := s.partitionsFor(&c.requestState, record).Send(ctx, record, []queue.Send{send})
-	if send.Schedule != "" {
-		s.auditSchedule(ctx, c, record, send.Schedule, err)
+	if send.Schedule != "" && mayHaveTakenEffect(err) {
+		s.audit.Outcome(ctx, s.eventOfSchedule(c, record, send.Schedule), err != nil)
 	}
 	if err != nil {
 		return nil, err
@@ -88,16 +87,17 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 		return nil, err
 	}
 	response, err := s.storeBatch(ctx, &c.requestState, record, req.Entries)
-	if stored, ok := response.(*protocol.SendMessageBatchResponse); ok {
-		s.countSent(c, record, len(stored.Successful))
-		c.unsentEntries = len(stored.Failed)
+	if err != nil {
+		return nil, err
 	}
-	return response, err
+	s.countSent(c, record, len(response.Successful))
+	c.unsentEntries = len(response.Failed)
+	return response, nil
 }
 
 // storeBatch validates the entries and stores the valid ones. The response lists the others as failed.
 func (s *Server) storeBatch(ctx context.Context, state *requestState, record *catalog.Queue,
-	entries []protocol.OutgoingMessage) (protocol.Response, error) {
+	entries []protocol.OutgoingMessage) (*protocol.SendMessageBatchResponse, error) {
 	if record.IsGroup() { // a consumer group only reads from its log queue
 		return nil, errSendToConsumerGroup
 	}
@@ -247,7 +247,7 @@ func (s *Server) encodeMessage(state *requestState, record *catalog.Queue, encry
 	if encrypter != nil {
 		s.encryptInto(&send, encrypter, &content)
 		if m.DedupScope != "" { // replace the hashed deduplication ID by one that includes the topic's scope
-			scoped := content.DeduplicationID + dedupScopeSeparator + m.DedupScope
+			scoped := content.DeduplicationID + protocol.DedupScopeSeparator + m.DedupScope
 			send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(scoped)
 		}
 		return send
@@ -258,7 +258,7 @@ func (s *Server) encodeMessage(state *requestState, record *catalog.Queue, encry
 	send.SystemAttributes = content.SystemAttributes
 	send.DedupID = content.DeduplicationID
 	if m.DedupScope != "" {
-		send.DedupID += dedupScopeSeparator + m.DedupScope
+		send.DedupID += protocol.DedupScopeSeparator + m.DedupScope
 	}
 	return send
 }
@@ -276,19 +276,6 @@ func senderIDOf(state *requestState, m *protocol.OutgoingMessage) string {
 		return sender
 	}
 	return state.account
-}
-
-// dedupScopeSeparator separates a deduplication ID from its scope (DedupScope). No ID contains this character.
-//
-// Two messages are duplicates only if both the ID and the scope match. Only topics set a scope. For example, a topic
-// deduplicates its messages itself, and then forwards each with a scope of its own. So the receiving queue does not
-// drop a new message that reuses an ID.
-const dedupScopeSeparator = "\n"
-
-// trimDedupScope returns a stored deduplication ID without its scope, as the producer sent it.
-func trimDedupScope(id string) string {
-	id, _, _ = strings.Cut(id, dedupScopeSeparator)
-	return id
 }
 
 // deduplicationID returns the deduplication ID of a valid message. On a FIFO queue it defaults to the SHA-256 of the

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
+	"chasqui/frontend/audit"
 	"chasqui/frontend/bills"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/connlimit"
@@ -33,6 +34,7 @@ import (
 // Catalog is the part of the metadata service that the queue actions use. It is not cached: once a change has returned,
 // every frontend reads the new state. *metadata.Client implements it, and documents the errors.
 type Catalog interface {
+	audit.Trail
 	CreateQueue(ctx context.Context, request metadata.CreateRequest) (*catalog.Queue, error)
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	SetAttributes(ctx context.Context, request metadata.SetRequest) (*catalog.Queue, error)
@@ -47,8 +49,6 @@ type Catalog interface {
 	// MarkPurged records that a purge begins, and returns the new record. It returns metadata.ErrPurgeInProgress if the
 	// queue was purged too recently.
 	MarkPurged(ctx context.Context, account, name string) (*catalog.Queue, error)
-	// NoteRemoval adds the removal of a message to the audit trail.
-	NoteRemoval(ctx context.Context, record *catalog.Queue, removal catalog.Removal) error
 	// WithdrawPurge undoes the MarkPurged that returned record, so that a failed purge can be retried at once.
 	WithdrawPurge(ctx context.Context, record *catalog.Queue) error
 }
@@ -89,8 +89,6 @@ type Server struct {
 	lookups
 	// foreignLookups is like lookups, with separate permits for the queues of accounts other than the caller's.
 	foreignLookups lookups
-	// searches has an element for each running search of messages (operator_scan.go).
-	searches chan struct{}
 	// changePermits has the permits for changes of queues.
 	changePermits *bulkhead.Pool
 	// renewPermits has the permits for requests that wait for the latest version of a cached record.
@@ -118,12 +116,12 @@ type Server struct {
 	cpuTurnstile    *bulkhead.Turnstile // limits the large requests that use CPU time at the same time
 	admission       admission           // limits the requests in flight
 	rates           *rates.Rates        // the rate limits of accounts; nil if there are none
-	caps            Caps                // the storage caps of queues; nil if they are unknown
 	largeResponses  largeResponses      // the queues that have recently returned large responses
 	redriveWatch    redriveWatch        // the queues whose dead-letter queues are missing
 	scrapes         atomic.Int64        // the scrapes of queue metrics in progress
 
 	// Logs, metrics and health.
+	audit            *audit.Log
 	logLimits        logLimiters      // rate limits of the access log
 	rejectionCounter rejectionCounter // limits the audit log's lines about rejected requests
 	counters         requestMetrics
@@ -153,7 +151,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		config:          config,
 		tasks:           host.Tasks.Group(),
 		conns:           connlimit.New(host.Clock, config.MaxConnections),
-		searches:        make(chan struct{}, searchesMax),
+		audit:           audit.New(host, catalog),
 		logLimits:       newLogLimiters(),
 		failures:        newFailureTracker(host),
 		rejectedClients: newRejectedClients(host),

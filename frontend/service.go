@@ -32,14 +32,15 @@ func (s *Server) ForServices() *extension.Frontend {
 
 		Host: host, Region: s.config.Region, RequestTimeout: s.config.RequestTimeout,
 		Catalog: s.catalog, Records: s.records, Partitions: s.partitions, Consumers: s.consumers, Drops: s.drops,
-		Policies: servicePolicies{s}, Rules: serviceRules{s},
+		Audit: s.audit, Policies: servicePolicies{s}, Rules: serviceRules{s},
 	}
 }
 
 // registry has the hooks of all services, in the order of their registration. It does not change after the first
 // request, so it needs no lock.
 type registry struct {
-	// operations is a copy of the package's table of SQS actions, with the services' middleware around each.
+	// operations is a copy of the package's table of SQS actions, with the services' actions added, and their
+	// middleware around each.
 	operations map[string]operation
 	// parsers is a copy of the package's table of attribute parsers, with those of the services added.
 	parsers map[string]extension.Parser
@@ -52,8 +53,8 @@ type registry struct {
 	errorHeaders    []func(http.Header)  // edit the header of error responses
 	// moveTargets has the destinations of move tasks that are not queues, such as subscriptions. It may be nil.
 	moveTargets extension.MoveTargets
-	// topics describes topics for searches. It may be nil.
-	topics extension.Topics
+	// listSchedules returns the attribute ChasquiSchedules. It may be nil.
+	listSchedules func(context.Context, *catalog.Queue) (string, error)
 	// sourceDescriber describes a queue's import from another SQS service. It may be nil.
 	sourceDescriber func(*catalog.Queue, []backend.Consumer) any
 }
@@ -76,6 +77,9 @@ func (r *registry) register(service extension.Service) {
 	r.attributes = append(r.attributes, service.Attributes)
 	r.computed = append(r.computed, service.Attributes.Computed...)
 	maps.Copy(r.parsers, service.Attributes.Parsers)
+	for name, action := range service.Actions {
+		r.operations[name] = operationOfAction(action)
+	}
 	if service.Middleware != nil {
 		for name, op := range r.operations {
 			op.execute = withMiddleware(name, op.execute, service.Middleware)
@@ -88,11 +92,23 @@ func (r *registry) register(service extension.Service) {
 	if service.MoveTargets != nil {
 		r.moveTargets = service.MoveTargets
 	}
-	if service.Topics != nil {
-		r.topics = service.Topics
+	if service.ListSchedules != nil {
+		r.listSchedules = service.ListSchedules
 	}
 	if service.DescribeSource != nil {
 		r.sourceDescriber = service.DescribeSource
+	}
+}
+
+// operationOfAction returns the operation that calls a service's action.
+func operationOfAction(action extension.Action) operation {
+	return operation{
+		authorize: func(s *Server, ctx context.Context, c *caller, request protocol.Request) error {
+			return action.Authorize(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
+		},
+		execute: func(s *Server, ctx context.Context, c *caller, request protocol.Request) (protocol.Response, error) {
+			return action.Do(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
+		},
 	}
 }
 
@@ -171,6 +187,14 @@ func (r *registry) describeSource(record *catalog.Queue, found []backend.Consume
 	return r.sourceDescriber(record, found)
 }
 
+// describeSchedules returns the attribute ChasquiSchedules, which is unknown unless a service lists schedules.
+func (r *registry) describeSchedules(ctx context.Context, record *catalog.Queue) (string, error) {
+	if r.listSchedules == nil {
+		return "", unknownAttribute(schedulesAttribute)
+	}
+	return r.listSchedules(ctx, record)
+}
+
 // computes reports whether a service computes the attribute with this name.
 func (r *registry) computes(name string) bool {
 	return slices.ContainsFunc(r.computed, func(attribute extension.Computed) bool { return attribute.Name == name })
@@ -237,11 +261,15 @@ func (s *Server) prepareAttributes(ctx context.Context, account, name string, pa
 
 // operationOf returns the implementation of a request's action. For a service's API, it also sets c.serviceOp.
 func (s *Server) operationOf(c *caller, action *protocol.Action, request protocol.Request) (_ operation, err error) {
-	if c.api == nil {
-		return s.services.operations[action.Name], nil
+	if c.api != nil {
+		c.serviceOp, err = c.api.Begin(s.describeCaller(c), action.Name, request)
+		return delegateToService, err
 	}
-	c.serviceOp, err = c.api.Begin(s.describeCaller(c), action.Name, request)
-	return delegateToService, err
+	op, ok := s.services.operations[action.Name]
+	if !ok { // the action belongs to a service that is not installed
+		return op, invalidAction(action.Name)
+	}
+	return op, nil
 }
 
 // delegateToService delegates a request to the service's handler in caller.serviceOp.

@@ -7,6 +7,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/consequence"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -15,9 +16,9 @@ import (
 )
 
 // Services such as topics and webhooks are built on the queues, but do not import this package. They call the server
-// through three interfaces of package extension, which this file implements: Call (for one request), Policies and
-// Rules. Most methods only forward to the server, and the interfaces document them. A "record" is the catalog's entry
-// for a queue, or for a resource of a service, such as a topic.
+// through interfaces of package extension, which this file implements: Call and ActionCall (for one request),
+// Policies and Rules. Most methods only forward to the server, and the interfaces document them. A "record" is the
+// catalog's entry for a queue, or for a resource of a service, such as a topic.
 
 // describeCaller returns a service's view of a request.
 func (s *Server) describeCaller(c *caller) *extension.Caller {
@@ -111,6 +112,61 @@ func (x *serviceCall) CountSent(record *catalog.Queue, messages int) {
 	}
 }
 
+// describeActionCaller is describeCaller for an extension.Action.
+func (s *Server) describeActionCaller(c *caller) *extension.ActionCaller {
+	return &extension.ActionCaller{Caller: s.describeCaller(c), ActionCall: actionCall{s: s, c: c}}
+}
+
+// actionCall implements extension.ActionCall for one request.
+type actionCall struct {
+	s *Server
+	c *caller
+}
+
+func (x actionCall) PermitAs(ctx context.Context, actions ...string) error {
+	record, err := x.s.currentQueue(ctx, x.c)
+	if err != nil {
+		return err
+	}
+	for _, action := range actions {
+		x.c.actionToAuthorize = action
+		if err := x.s.authorizeRequest(x.c, record); err != nil {
+			return err
+		}
+	}
+	x.c.authorizedQueue = record
+	return nil
+}
+
+func (x actionCall) CurrentQueue(ctx context.Context) (*catalog.Queue, error) {
+	if x.c.authorizedQueue != nil {
+		return x.c.authorizedQueue, nil
+	}
+	return x.s.currentQueue(ctx, x.c)
+}
+
+func (x actionCall) ParseQueueURL(url string) (account, name string, err error) {
+	return x.c.parseQueueURL(url)
+}
+func (x actionCall) NameFor(record *catalog.Queue) string { return x.c.nameFor(record) }
+func (x actionCall) SetFailure(cause string)              { x.c.failure = cause }
+
+func (x actionCall) Lookups(account string) (extension.Catalog, extension.Records) {
+	bounded := x.s.lookupsFor(&x.c.requestState, account)
+	return bounded.catalog, bounded.records
+}
+
+func (x actionCall) SendBatch(ctx context.Context, record *catalog.Queue,
+	entries []protocol.OutgoingMessage) (*protocol.SendMessageBatchResponse, error) {
+	state := x.c.requestState
+	state.reauthorize = nil // it would ask for the permissions that the request needs on its own queue
+	return x.s.storeBatch(ctx, &state, record, entries)
+}
+
+func (x actionCall) NoteKeyUse(api, action, account, resource string) {
+	x.s.addServiceUse(x.c, api, action, account, resource)
+}
+
 // servicePolicies implements extension.Policies.
 type servicePolicies struct{ s *Server }
 
@@ -145,6 +201,26 @@ func (serviceRules) CheckEntryIDs(action string, n int, id func(i int) string) e
 
 func (serviceRules) DeduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string {
 	return deduplicationID(record, m)
+}
+
+func (serviceRules) CheckEntry(record *catalog.Queue, m *protocol.OutgoingMessage) error {
+	return checkBatchEntry(record, m)
+}
+
+func (r serviceRules) Decrypt(decrypter *encryption.Decrypter, record *catalog.Queue, m *queue.Message) bool {
+	_, ok := r.s.decrypt(decrypter, record, m, encryption.PlainBody)
+	return ok
+}
+
+func (r serviceRules) SystemAttributes(record *catalog.Queue, m *queue.Message) ([]protocol.Pair, string, error) {
+	all, err := r.s.systemAttributes(record, []string{"All"}, m)
+	return all, deduplicationIDIn(record, m), err
+}
+
+func (serviceRules) RedriveTarget(policy string) (string, error) { return redriveTarget(policy) }
+
+func (serviceRules) Receipt(record *catalog.Queue, handle partitions.Handle) string {
+	return newReceiptCodec(record).encode(handle)
 }
 
 func (serviceRules) ParseReceipt(record *catalog.Queue, text string) (partitions.Handle, error) {

@@ -85,11 +85,11 @@ func (x *endpointExchange) ReadBody() ([]byte, error) {
 	return x.s.readBody(&x.original, x.original.httpRequest)
 }
 
-// Admit returns errOverloaded if the server is too busy for the action.
+// Admit returns ErrOverloaded if the server is too busy for the action.
 func (x *endpointExchange) Admit(action *protocol.Action) error {
 	x.action = action
 	if !x.s.admission.hasCapacity(action.Priority) {
-		return errOverloaded
+		return apierror.ErrOverloaded
 	}
 	return nil
 }
@@ -130,12 +130,12 @@ func (x *endpointExchange) Authenticate(account, name string,
 	}
 }
 
-// MarkAuthenticated moves the request to the memory budget of authenticated requests, and returns errOverloaded if it
+// MarkAuthenticated moves the request to the memory budget of authenticated requests, and returns ErrOverloaded if it
 // does not fit. The list of the queue's senders shows senderName in place of an access key.
 func (x *endpointExchange) MarkAuthenticated(senderName string, bodyBytes int) error {
 	c := &x.original
 	if !connectionOf(c.httpRequest).markAuthenticated() {
-		return errOverloaded
+		return apierror.ErrOverloaded
 	}
 	c.bodyBytes = bodyBytes
 	c.began = x.s.host.Clock.Now()

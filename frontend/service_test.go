@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend/protocol"
 	"chasqui/frontend/services"
 	"chasqui/metadata/catalog"
 )
@@ -26,6 +27,9 @@ func TestAFrontendWithoutServicesRefusesWhatTheyOffer(t *testing.T) {
 			"Attributes": document{extensionPrefix + name: "http://shop/"}}), "Unknown Attribute "+extensionPrefix+name)
 	}
 	require.Contains(t, s.RefusesTopic("CreateTopic", "Name", "t"), "InvalidAction")
+	require.Contains(t, s.Fails(protocol.TakeAction, document{"QueueUrl": url, "Request": "{}"}), "InvalidAction")
+	require.Contains(t, s.Fails("GetQueueAttributes", document{"QueueUrl": url,
+		"AttributeNames": []string{schedulesAttribute}}), "Unknown Attribute")
 }
 
 func TestEverySecretSettingNeedsAService(t *testing.T) {

@@ -87,7 +87,11 @@ func (q *workerQueues) Send(ctx context.Context, record *catalog.Queue,
 	messages []protocol.OutgoingMessage) ([]protocol.FailedEntry, error) {
 	response, err := q.produce(ctx, record, func(ctx context.Context, state *requestState) (protocol.Response, error) {
 		state.failure = messages[0].Failure
-		return q.s.storeBatch(ctx, state, record, messages)
+		stored, err := q.s.storeBatch(ctx, state, record, messages)
+		if err != nil {
+			return nil, err
+		}
+		return stored, nil
 	})
 	if err != nil {
 		return nil, err

@@ -187,6 +187,8 @@ type Convertible interface {
 var (
 	// ErrNotDone is for requests that have certainly not taken effect, and never will.
 	ErrNotDone = NotCarriedOut("The service is not available now. The request was not carried out. Try again.")
+	// ErrOverloaded is ErrNotDone for a frontend or a slot that is at one of its limits.
+	ErrOverloaded = NotCarriedOut("The service is overloaded. The request was not carried out. Try again.")
 	// ErrUnknownOutcome is for all other requests that may succeed when they are repeated.
 	ErrUnknownOutcome = &Error{Kind: Unavailable, Outcome: protocol.OutcomeUnknown,
 		Message: "The service could not complete the request in time; it may or may not have taken effect. Try again."}

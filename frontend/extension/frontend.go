@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/audit"
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/drops"
 	"chasqui/frontend/encryption"
@@ -39,6 +41,7 @@ type Frontend struct {
 	Partitions *partitions.Client
 	Consumers  *consumers.Table
 	Drops      *drops.Watcher
+	Audit      *audit.Log
 	Policies   Policies
 	Rules      Rules
 }
@@ -58,9 +61,7 @@ type Catalog interface {
 
 // Records is the cache of the catalog's records.
 type Records interface {
-	Queue(ctx context.Context, account, name string) (*catalog.Queue, error)
-	// Renew returns a record with all changes that were answered before the call.
-	Renew(ctx context.Context, account, name string) (*catalog.Queue, error)
+	partitions.Records
 	// Store puts a record into the cache that has just come from the Catalog.
 	Store(record *catalog.Queue)
 	// Level returns the level of the installation (package level), 0 until it is known.
@@ -108,7 +109,16 @@ type Rules interface {
 	CheckEntryIDs(action string, n int, id func(i int) string) error
 	// DeduplicationID returns the deduplication ID of a message, which may come from its content.
 	DeduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string
-	// ParseReceipt returns the message that a receipt handle of a queue names.
+	// CheckEntry returns an error unless a queue accepts a message as an entry of a SendMessageBatch.
+	CheckEntry(record *catalog.Queue, m *protocol.OutgoingMessage) error
+	// Decrypt decrypts a stored message in place. If that fails, it warns operators and returns false.
+	Decrypt(decrypter *encryption.Decrypter, record *catalog.Queue, m *queue.Message) bool
+	// SystemAttributes returns all system attributes of a decrypted message, and the deduplication ID among them.
+	SystemAttributes(record *catalog.Queue, m *queue.Message) (all []protocol.Pair, dedupID string, err error)
+	// RedriveTarget returns the ARN of the dead-letter queue in a RedrivePolicy.
+	RedriveTarget(policy string) (string, error)
+	// Receipt returns the receipt handle of a message in a queue, and ParseReceipt the message that a handle names.
+	Receipt(record *catalog.Queue, handle partitions.Handle) string
 	ParseReceipt(record *catalog.Queue, text string) (partitions.Handle, error)
 	// SetAttributes checks attributes as SetQueueAttributes does, and stores them in a record. It does not tell
 	// partitions, so the attributes must not concern them. precondition is Caller.Precondition.

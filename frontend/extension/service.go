@@ -17,22 +17,28 @@ import (
 type Service struct {
 	// API is another API at the address of SQS.
 	API *API
+	// Actions implements the actions that chasqui adds to the SQS API, by their names.
+	Actions map[string]Action
 	// Route answers requests for the service's own paths, unless a foreign web page has sent them. AnyOriginRoute also
 	// gets those, and requests for any host name.
 	Route, AnyOriginRoute Route
 	// Attributes are attributes of queues to which the service gives a meaning.
 	Attributes Attributes
-	// Middleware runs around each action of SQS that a client is allowed to execute.
+	// Middleware runs around each action of SQS that a client is allowed to execute, and around the Actions of the
+	// services that were registered before.
 	Middleware Middleware
 	// EditErrorHeader may change the header of an error's answer.
 	EditErrorHeader func(header http.Header)
 	// MoveTargets lets move tasks give messages to something that is no queue. Only one service may have it.
 	MoveTargets MoveTargets
-	// Topics lets a search follow a message through a topic. Only one service may have it.
+	// Topics lets a search follow a message through a topic. It is not for the frontend, but for package operator.
 	Topics Topics
 	// DescribeSource returns the member "source" of the attribute ChasquiConsumers, or nil. found has all programs that
 	// use the queue. Only one service may have it.
 	DescribeSource func(record *catalog.Queue, found []backend.Consumer) any
+	// ListSchedules returns the attribute ChasquiSchedules. The frontend has checked the caller's permission. Only one
+	// service may have it.
+	ListSchedules func(ctx context.Context, record *catalog.Queue) (string, error)
 }
 
 // Route answers an HTTP request and returns true, or leaves it alone and returns false.

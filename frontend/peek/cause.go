@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"chasqui/backend/queue"
+	"chasqui/metadata/catalog"
 )
 
 // Cause is the last delivery of a dead letter in the queue or subscription in which it has failed.
@@ -46,4 +49,12 @@ func CountCauses(messages []Message) (counts []CauseCount) {
 	}
 	slices.SortStableFunc(counts, func(a, b CauseCount) int { return cmp.Compare(b.Messages, a.Messages) })
 	return counts[:min(len(counts), causesMax)]
+}
+
+// OriginName returns a dead letter's origin for display: the name of a queue, or "a subscriber of topic X".
+func OriginName(from queue.Target) string {
+	if topic, _ := catalog.ParseTopicRecord(from.Name); topic != "" {
+		return "a subscriber of topic " + topic
+	}
+	return from.Name
 }

@@ -97,3 +97,14 @@ type Refusal string
 
 // Error returns the reason.
 func (r Refusal) Error() string { return string(r) }
+
+// FormatSchedule converts a stored rule (queue.Send.Schedule) to the form of Message.Schedule. It returns "" for an
+// empty rule.
+func FormatSchedule(rule string) string {
+	name, rest, _ := strings.Cut(rule, "\n")
+	zone, expression, _ := strings.Cut(rest, " ")
+	if name == "" {
+		return ""
+	}
+	return name + "; " + expression + "; " + zone
+}

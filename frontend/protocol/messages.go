@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"bytes"
+	"strings"
 	"time"
 )
 
@@ -48,6 +49,15 @@ type OutgoingMessage struct {
 	Sender string
 	// Failure says why a dead letter could not be delivered. It is the same in all messages of a batch.
 	Failure string
+}
+
+// DedupScopeSeparator separates a deduplication ID from its scope in the stored form. No ID contains this character.
+const DedupScopeSeparator = "\n"
+
+// TrimDedupScope returns a stored deduplication ID without its scope, as the producer sent it.
+func TrimDedupScope(id string) string {
+	id, _, _ = strings.Cut(id, DedupScopeSeparator)
+	return id
 }
 
 // SendMessageRequest sends one message.

@@ -6,6 +6,7 @@
 //	source    fetches messages from remote SQS queues, and forwards messages to them
 //	webhook   stores incoming webhooks as messages
 //	sts       issues temporary credentials for roles; webtoken verifies OpenID Connect tokens
+//	operator  lists, deletes, moves and traces messages without receiving them
 //	exam      tests consumers by injecting faults that SQS permits, such as duplicates
 //	console   the web console, which has its own address and calls the frontend like a client
 package services
@@ -19,6 +20,7 @@ import (
 	"chasqui/frontend/extension"
 	"chasqui/frontend/services/exam"
 	"chasqui/frontend/services/exam/intercept"
+	"chasqui/frontend/services/operator"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/source"
 	"chasqui/frontend/services/sts"
@@ -39,6 +41,8 @@ type Config struct {
 	NoDeleteTopic bool
 	// STS says who gets sessions of roles.
 	STS sts.Config
+	// Caps has the storage caps of queues, which moves by operators respect. It is nil if they are unknown.
+	Caps operator.Caps
 	// Exam is nil except under "chasqui exam".
 	Exam *exam.Exam
 	// ConsoleURL is the address of the web console. A browser that opens the address of the API is led there. If it is
@@ -49,6 +53,7 @@ type Config struct {
 // Set has the services of one frontend.
 type Set struct {
 	Topics   *topics.Service
+	Operator *operator.Service
 	sources  *source.Service
 	frontend *extension.Frontend
 }
@@ -61,9 +66,15 @@ func Install(f *extension.Frontend, config Config, subscriptions topics.Subscrip
 		sources:  source.New(f, config.Push),
 		frontend: f,
 	}
+	topicHooks := s.Topics.Extension()
+	s.Operator = operator.New(f, operator.Config{
+		Topics: topicHooks.Topics, Subscriptions: topicHooks.MoveTargets, Caps: config.Caps,
+	})
+
 	// The order decides which API gets a request that fits both, and which of two errors a client sees.
 	f.Register(sts.New(f, config.STS).Extension())
-	f.Register(s.Topics.Extension())
+	f.Register(topicHooks)
+	f.Register(s.Operator.Extension())
 	f.Register(push.Extension(config.Push))
 	f.Register(s.sources.Extension())
 	f.Register(webhook.New(f, s.Topics).Extension())

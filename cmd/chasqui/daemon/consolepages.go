@@ -50,7 +50,7 @@ func (c *FrontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	queues := partitions.NewClient(p.host, cache, slots)
 	p.atStop(queues.Close)
 	sources := console.Sources{API: server, Cluster: client, Records: cache, Queues: queues,
-		Messages: server, Lives: slots, Logouts: &logouts.Known, LogoutStore: logouts}
+		Messages: installed.Operator, Lives: slots, Logouts: &logouts.Known, LogoutStore: logouts}
 	if known != nil {
 		sources.Keys = known
 	}

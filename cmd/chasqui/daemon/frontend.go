@@ -22,8 +22,6 @@ import (
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/keyuses"
-	"chasqui/frontend/msgtrace"
-	"chasqui/frontend/peek"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/services"
 	"chasqui/frontend/services/exam"
@@ -180,14 +178,7 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	if keyring == nil {
 		p.run("sealed-messages", func() error { return refuseSealed(p.host, client) })
 	}
-	peek.ServeSalvage(p.server, server.ServeSalvage)
-	peek.ScanRPC.Serve(p.server, server.ServeScan)
-	peek.TakeRPC.Serve(p.server, server.ServeTake)
-	msgtrace.RPC.Serve(p.server, server.ServeTrace)
 	server.SetRateLimits(limits)
-	if known != nil {
-		server.SetCaps(known)
-	}
 	if c.Auth == "on" {
 		if known == nil {
 			return "", cli.Misconfigured("--auth on needs the --keyring that decrypts the secrets of access keys " +
@@ -212,7 +203,11 @@ func (c *FrontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	ofServices := c.servicesConfig()
 	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
 	ofServices.ConsoleURL = cmp.Or(c.Console, consoleRedirect(p.admin.Address(), p.admin.HasTLS()))
+	if known != nil {
+		ofServices.Caps = known
+	}
 	installed := services.Install(server.ForServices(), ofServices, client)
+	installed.Operator.Serve(p.server)
 	if c.complete != nil || c.emulation != nil {
 		queues := partitions.NewClient(p.host, cache, backends)
 		p.atStop(queues.Close)

@@ -25,6 +25,7 @@ import (
 	"chasqui/frontend/consequence"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -280,7 +281,7 @@ func (e *exporter) add(ctx context.Context, file *exported, its *queue.Settings,
 		if err != nil {
 			return err
 		}
-		message := exportedMessage{Message: frontend.DecryptStored(found[i], opener), MayBeDuplicate: e.mayBeDuplicates}
+		message := exportedMessage{Message: operator.DecryptStored(found[i], opener), MayBeDuplicate: e.mayBeDuplicates}
 		if message.Locked {
 			file.Sealed++
 			continue

@@ -9,8 +9,8 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/stoppedslot"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/frontend"
 	"chasqui/frontend/encryption"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/server"
 )
@@ -77,7 +77,7 @@ func (e *exporter) settingsOf(ctx context.Context, id uint64, sample queue.Peeke
 	its := &queue.Settings{Name: fmt.Sprint("unnamed-queue-", id)}
 	for _, its.Account = range e.accountsWithKeys() {
 		opener, err := e.opener(ctx, its, &sample)
-		if err == nil && sample.DataKey != 0 && !frontend.DecryptStored(sample, opener).Locked {
+		if err == nil && sample.DataKey != 0 && !operator.DecryptStored(sample, opener).Locked {
 			return its
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/consequence"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
@@ -64,7 +65,7 @@ type fake struct {
 type fakeQueue struct {
 	record    *catalog.Queue
 	perSecond float64 // messages that come and go
-	messages  []frontend.Peeked
+	messages  []operator.Peeked
 	task      map[string]any
 }
 
@@ -123,8 +124,8 @@ func newFake(now func() time.Time) *fake {
 	return f
 }
 
-func fakeMessages(name string, count int, now time.Time) []frontend.Peeked {
-	var list []frontend.Peeked
+func fakeMessages(name string, count int, now time.Time) []operator.Peeked {
+	var list []operator.Peeked
 	causes := []string{"card declined", "card declined", "card declined", "address not found", "timeout after 30 s"}
 	for i := range min(count, 700) {
 		body := fmt.Sprintf(
@@ -143,8 +144,8 @@ func fakeMessages(name string, count int, now time.Time) []frontend.Peeked {
 	return list
 }
 
-func fakeMessage(seq uint64, body string, sent time.Time) frontend.Peeked {
-	m := frontend.Peeked{
+func fakeMessage(seq uint64, body string, sent time.Time) operator.Peeked {
+	m := operator.Peeked{
 		ReceiptHandle: "handle", Attributes: []protocol.MessageAttribute{{Name: "source", DataType: "String",
 			Value: []byte("shop")}, {Name: "weight", DataType: "Number.kg", Value: []byte("1.5")}},
 		System: []protocol.Pair{{Name: "SenderId", Value: "AIDAEXAMPLE"}},

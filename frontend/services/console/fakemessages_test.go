@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"chasqui/frontend"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata/catalog"
 )
 
@@ -21,7 +21,7 @@ import (
 const fakePageMax = 150
 
 // Scan implements Messages. A cursor is the sequence number of the last message that was examined.
-func (f *fake) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*frontend.ScanPage, error) {
+func (f *fake) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*operator.ScanPage, error) {
 	f.mu.Lock()
 	gate := f.scanGate
 	f.mu.Unlock()
@@ -39,13 +39,13 @@ func (f *fake) Scan(ctx context.Context, record *catalog.Queue, request *peek.Sc
 	if err != nil || request.Limit < 1 || request.Limit > peek.ScanMax {
 		return nil, peek.Refusal("the request is invalid")
 	}
-	left := slices.DeleteFunc(slices.Clone(f.queues[record.Name].messages), func(m frontend.Peeked) bool {
+	left := slices.DeleteFunc(slices.Clone(f.queues[record.Name].messages), func(m operator.Peeked) bool {
 		return after != 0 && (m.Seq == after || (m.Seq < after) != request.Newest)
 	})
 	if request.Newest {
 		slices.Reverse(left)
 	}
-	page := &frontend.ScanPage{Progress: peek.Progress{Incomplete: f.unreadable}}
+	page := &operator.ScanPage{Progress: peek.Progress{Incomplete: f.unreadable}}
 	for ; len(left) > 0 && len(page.Messages) < request.Limit && page.Examined < fakePageMax; left = left[1:] {
 		m := left[0]
 		page.Examined++
@@ -62,7 +62,7 @@ func (f *fake) Scan(ctx context.Context, record *catalog.Queue, request *peek.Sc
 	return page, nil
 }
 
-func fakeSelects(filter *peek.Filter, m *frontend.Peeked) bool {
+func fakeSelects(filter *peek.Filter, m *operator.Peeked) bool {
 	id, at := protocol.MessageID(m.MessageID), filter.Address
 	hasID := func(text string) bool { return strings.EqualFold(text, id.String()) }
 	return (at == peek.Address{} || at == m.Address() || at == peek.Address{Seq: m.Seq}) &&
@@ -93,7 +93,7 @@ func (f *fake) take(body []byte) (status int, answer []byte) {
 }
 
 func (f *fake) takeOne(q *fakeQueue, address peek.Address, request *peek.Take) peek.Outcome {
-	at := slices.IndexFunc(q.messages, func(m frontend.Peeked) bool { return m.Address() == address })
+	at := slices.IndexFunc(q.messages, func(m operator.Peeked) bool { return m.Address() == address })
 	if at < 0 {
 		return peek.Outcome{Status: peek.Gone}
 	}

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"chasqui/frontend"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata/catalog"
 )
 
@@ -65,7 +65,7 @@ func (c *Console) serveFile(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (c *Console) pageOfFile(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*frontend.ScanPage, error) {
+func (c *Console) pageOfFile(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*operator.ScanPage, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	page, err := c.searchPage(ctx, record, scan)
@@ -76,7 +76,7 @@ func (c *Console) pageOfFile(ctx context.Context, record *catalog.Queue, scan pe
 }
 
 // writeLines sends messages at once, so that the browser shows a download although a search has found little yet.
-func (c *Console) writeLines(w http.ResponseWriter, messages []frontend.Peeked) error {
+func (c *Console) writeLines(w http.ResponseWriter, messages []operator.Peeked) error {
 	control, lines := http.NewResponseController(w), json.NewEncoder(w)
 	err := control.SetWriteDeadline(c.host.Clock.Now().Add(pageWriteTimeout))
 	if err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -85,7 +85,7 @@ func (c *Console) writeLines(w http.ResponseWriter, messages []frontend.Peeked) 
 	for i := range messages {
 		if m := &messages[i]; !m.Locked {
 			m.ReceiptHandle = "" // with which a user could delete the message without a record in the audit trail
-			if err := lines.Encode(frontend.OperatorView(m)); err != nil {
+			if err := lines.Encode(m.View()); err != nil {
 				return err
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 
 	"chasqui/backend/queue"
-	"chasqui/frontend"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -21,7 +21,7 @@ const previewBytes = 300
 
 // Messages looks at messages without receiving them. *frontend.Server does.
 type Messages interface {
-	Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*frontend.ScanPage, error)
+	Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*operator.ScanPage, error)
 }
 
 // messageView is a message.
@@ -63,7 +63,7 @@ type attributeView struct {
 	BinaryValue []byte `json:",omitempty"`
 }
 
-func viewOf(m *frontend.Peeked) messageView {
+func viewOf(m *operator.Peeked) messageView {
 	handled := peek.Message{Arrived: time.UnixMilli(m.ArrivedMs), Seq: m.Seq}
 	m.DescribeTrail(&handled)
 	view := messageView{
@@ -71,7 +71,7 @@ func viewOf(m *frontend.Peeked) messageView {
 		Arrived: handled.Arrived.UnixMilli(), Sent: m.SentMs, VisibleAt: m.VisibleAtMs,
 		Receives: m.Receive + m.EarlierReceives, Group: m.Group, Dedup: m.DedupID, Size: len(m.Body), Body: string(m.Body),
 		Locked: m.Locked, Attributes: map[string]attributeView{}, System: map[string]string{},
-		Schedule: frontend.FormatSchedule(m.Schedule), Cause: handled.Cause.String(), Seq: handled.Seq,
+		Schedule: peek.FormatSchedule(m.Schedule), Cause: handled.Cause.String(), Seq: handled.Seq,
 		Deleted: millisecondsOf(handled.Deleted), DeletedBy: handled.DeletedBy, Purged: handled.Purged,
 		Replayed: handled.Replayed,
 	}
@@ -79,7 +79,7 @@ func viewOf(m *frontend.Peeked) messageView {
 		view.State, view.Handle = peek.Scheduled, m.ReceiptHandle
 	}
 	if from, ok := queue.OriginOf(m.SourceARN, m.SenderID); ok {
-		view.Source = frontend.OriginName(from)
+		view.Source = peek.OriginName(from)
 	}
 	for _, a := range m.Attributes {
 		if strings.HasPrefix(a.DataType, "Binary") {
@@ -95,7 +95,7 @@ func viewOf(m *frontend.Peeked) messageView {
 }
 
 // previewOf returns a message for a list.
-func previewOf(m *frontend.Peeked) messageView {
+func previewOf(m *operator.Peeked) messageView {
 	view := viewOf(m)
 	view.Body, view.Attributes, view.System = preview(view.Body), nil, nil
 	return view

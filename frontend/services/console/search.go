@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"chasqui/frontend"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/operator"
 	"chasqui/metadata/catalog"
 )
 
@@ -106,7 +106,7 @@ func looksForID(scan *peek.Scan) bool {
 
 // searchPage returns a page of a scan. A UUID may be the ID of a message, or an order number in its body. So a search
 // for one has two passes: for the ID, which is fast, and then for the text.
-func (c *Console) searchPage(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*frontend.ScanPage, error) {
+func (c *Console) searchPage(ctx context.Context, record *catalog.Queue, scan peek.Scan) (*operator.ScanPage, error) {
 	id, isID := peek.ParseID(scan.Text)
 	if !isID {
 		return c.Messages.Scan(ctx, record, &scan)
@@ -126,14 +126,14 @@ func (c *Console) searchPage(ctx context.Context, record *catalog.Queue, scan pe
 		return nil, err
 	}
 	page.Cursor = textPass + page.Cursor
-	page.Messages = slices.DeleteFunc(page.Messages, func(m frontend.Peeked) bool { return m.MessageID == id })
+	page.Messages = slices.DeleteFunc(page.Messages, func(m operator.Peeked) bool { return m.MessageID == id })
 	return page, nil
 }
 
 // firstMessages continues a scan until it has scan.Limit messages or firstBytesMax, or is done.
 func (c *Console) firstMessages(ctx context.Context, record *catalog.Queue,
-	scan peek.Scan) (*frontend.ScanPage, error) {
-	all := &frontend.ScanPage{}
+	scan peek.Scan) (*operator.ScanPage, error) {
+	all := &operator.ScanPage{}
 	for bytes := 0; !all.Done && scan.Limit > 0 && bytes < firstBytesMax; {
 		page, err := c.Messages.Scan(ctx, record, &scan)
 		if err != nil {

@@ -1,7 +1,8 @@
-package frontend
+package operator
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
@@ -33,9 +35,52 @@ type ScanPage struct {
 	peek.Progress
 }
 
+// scanForOperator is Scan with messages in the form that operators see.
+func (s *Service) scanForOperator(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*peek.Page, error) {
+	found, err := s.Scan(ctx, record, request)
+	if err != nil {
+		return nil, err
+	}
+	page := &peek.Page{
+		Messages: make([]peek.Message, len(found.Messages)),
+		Now:      s.frontend.Host.QueueClock().Now().UTC(),
+		Progress: found.Progress,
+	}
+	for i := range found.Messages {
+		page.Messages[i] = found.Messages[i].View()
+	}
+	return page, nil
+}
+
+// listSchedules returns the queue attribute ChasquiSchedules: a JSON list of the queue's schedules. Once their bodies
+// add up to more than queue.ScanBytesMax, it omits further bodies.
+func (s *Service) listSchedules(ctx context.Context, record *catalog.Queue) (string, error) {
+	schedules := []peek.Schedule{}
+	size := 0
+	request := &peek.Scan{Filter: peek.Filter{State: peek.Scheduled}, Limit: peek.ScanMax}
+	for done := false; !done; {
+		page, err := s.Scan(ctx, record, request)
+		if err != nil {
+			return "", err
+		}
+		for i := range page.Messages {
+			m := page.Messages[i].View()
+			size += len(m.Body)
+			if size > queue.ScanBytesMax {
+				m.Body = ""
+			}
+			schedules = append(schedules, m.AsSchedule(s.frontend.Host.QueueClock().Now()))
+		}
+		request.Cursor = page.Cursor
+		done = page.Done
+	}
+	text, err := json.Marshal(schedules)
+	return string(text), err
+}
+
 // Scan returns one page of the messages of a queue. It does not check permissions: the caller must. The error is a
 // peek.Refusal if the request is invalid.
-func (s *Server) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
+func (s *Service) Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
 	page, err := s.scan(ctx, record, request)
 	if errors.Is(err, partitions.ErrBadCursor) {
 		return nil, peek.Refusal(err.Error())
@@ -43,29 +88,30 @@ func (s *Server) Scan(ctx context.Context, record *catalog.Queue, request *peek.
 	return page, err
 }
 
-func (s *Server) scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
+func (s *Service) scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*ScanPage, error) {
 	query, cursor, err := scanQueryOf(record, request)
 	if err != nil {
 		return nil, err
 	}
 	if request.Follow && request.Cursor == "" {
-		cursor, err = s.partitions.ScanEnd(ctx, record)
+		cursor, err = s.frontend.Partitions.ScanEnd(ctx, record)
 		return &ScanPage{Progress: peek.Progress{Cursor: cursor.String(), Done: true}}, err
 	}
-	if isSearch := needsContent(&request.Filter) || len(request.IDs) > 0; isSearch {
+	isSearch := needsContent(&request.Filter) || len(request.IDs) > 0
+	if isSearch {
 		select {
 		case s.searches <- struct{}{}:
 			defer func() { <-s.searches }()
 		case <-ctx.Done():
-			return nil, errOverloaded
+			return nil, apierror.ErrOverloaded
 		}
 	}
 
-	scan := pageCollector{server: s, record: record, request: request, text: fields.NewFilter(request.Text)}
+	scan := pageCollector{service: s, record: record, request: request, text: fields.NewFilter(request.Text)}
 	page := &scan.page
-	began := s.host.Clock.Now()
-	for !page.Done && !scan.full && node.Since(s.host.Clock, began) < scanPatience {
-		stored, err := s.partitions.Scan(ctx, record, cursor, query)
+	began := s.frontend.Host.Clock.Now()
+	for !page.Done && !scan.full && node.Since(s.frontend.Host.Clock, began) < scanPatience {
+		stored, err := s.frontend.Partitions.Scan(ctx, record, cursor, query)
 		if err != nil {
 			return nil, err
 		}
@@ -177,7 +223,7 @@ func statesOf(state peek.State) (queue.StateSet, error) {
 
 // pageCollector fills one ScanPage.
 type pageCollector struct {
-	server  *Server
+	service *Service
 	record  *catalog.Queue
 	request *peek.Scan
 	text    fields.Filter
@@ -190,13 +236,10 @@ type pageCollector struct {
 // add adds those of the stored messages that the filter selects, until the page is full. It returns how many it has
 // used up.
 func (c *pageCollector) add(ctx context.Context, stored []partitions.Peeked) (used int, err error) {
-	opener := &messageOpener{server: c.server, record: c.record, receipts: newReceiptCodec(c.record)}
-	if !c.request.Brief || needsContent(&c.request.Filter) {
-		opener.hasBodies = true
-		opener.decrypter, err = c.server.decrypterFor(ctx, c.record, stored)
-		if err != nil {
-			return 0, err
-		}
+	hasBodies := !c.request.Brief || needsContent(&c.request.Filter)
+	opener, err := c.service.openerFor(ctx, c.record, stored, hasBodies)
+	if err != nil {
+		return 0, err
 	}
 	for ; used < len(stored) && !c.full; used++ {
 		m, err := opener.open(&stored[used])

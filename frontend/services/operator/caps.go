@@ -1,14 +1,15 @@
-package frontend
+package operator
 
 import (
 	"context"
 	"fmt"
 
 	"chasqui/backend"
+	"chasqui/frontend/peek"
 	"chasqui/node/bytesize"
 )
 
-// This file is the part of a take (operator_take.go) that respects the storage cap of a destination. A move cannot be
+// This file is the part of a take (take.go) that respects the storage cap of a destination. A move cannot be
 // taken back, so a message would wait between the two queues for as long as the destination is full, and could expire
 // there. So a take begins only those moves for which the destination has space.
 
@@ -18,19 +19,16 @@ type Caps interface {
 	QueueCap(account, name string) int64
 }
 
-// SetCaps makes takes respect the caps of their destinations. It must be called before the first request.
-func (s *Server) SetCaps(caps Caps) { s.caps = caps }
-
 // measureDestination sets the cap of a destination, and what it stores.
 func (t *taker) measureDestination(ctx context.Context, d *destination) error {
-	if t.server.caps == nil || d.copies { // a copy is a send, which the backend hosts reject at the cap
+	if t.config.Caps == nil || d.copies { // a copy is a send, which the backend hosts reject at the cap
 		return nil
 	}
-	d.capBytes = t.server.caps.QueueCap(d.record.Account, d.record.Name)
+	d.capBytes = t.config.Caps.QueueCap(d.record.Account, d.record.Name)
 	if d.capBytes == 0 {
 		return nil
 	}
-	stats, err := t.server.partitions.OneQueue(ctx, d.record)
+	stats, err := t.frontend.Partitions.OneQueue(ctx, d.record)
 	d.storedBytes = stats.Bytes
 	return err
 }
@@ -44,7 +42,7 @@ func reserveSpace(batch []takeItem) ([]takeItem, error) {
 			continue
 		}
 		if d.storedBytes >= d.capBytes {
-			name := OriginName(d.target())
+			name := peek.OriginName(d.target())
 			reason := fmt.Sprintf("the destination, %s, has reached its cap of %v", name, bytesize.Size(d.capBytes))
 			return batch[:i], backend.CapError(reason)
 		}

@@ -1,4 +1,4 @@
-package frontend
+package operator_test
 
 import (
 	"strings"
@@ -9,12 +9,14 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/operator"
+	"chasqui/frontend/services/servicetest"
 	"chasqui/node/rpc"
 )
 
 // TestOperatorsLookWithoutReceiving has an operator look at a message that a consumer works on, and at one that waits.
 func TestOperatorsLookWithoutReceiving(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	url := s.Create("orders")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "one",
 		"MessageAttributes": document{"a": document{"DataType": "Binary", "BinaryValue": "AQI="}}})
@@ -41,28 +43,28 @@ func TestOperatorsLookWithoutReceiving(t *testing.T) {
 
 // An operator saves what is left of a damaged run. One message of it has attributes that are none.
 func TestWhatIsLeftOfASegmentIsShown(t *testing.T) {
-	w := newWorld(t)
-	s := w.frontend(t)
+	w := servicetest.NewWorld(t)
+	s := start(t, w)
 	s.Create("orders")
 	w.Lost = map[queue.PartitionID][]backend.LostSegment{{Queue: 1}: {{Segment: 7, Found: []queue.Peeked{
 		{Message: queue.Message{Seq: 3, Body: []byte("whole")}},
 		{Message: queue.Message{Seq: 4, Body: []byte("damaged"), Attributes: []byte("x")}},
 	}}}}
 	request := &peek.Salvage{Account: testAccount, Queue: "orders", Segment: 7}
-	found, err := s.ServeSalvage(t.Context(), rpc.Peer{}, request)
+	found, err := operator.ServeSalvage(s.Installed.Operator, t.Context(), rpc.Peer{}, request)
 	require.NoError(t, err)
 	require.Len(t, found, 2)
 	require.Equal(t, "whole", found[0].Body)
 	require.False(t, found[0].Locked)
 	require.True(t, found[1].Locked)
 	request.Partition = 1
-	_, err = s.ServeSalvage(t.Context(), rpc.Peer{}, request)
+	_, err = operator.ServeSalvage(s.Installed.Operator, t.Context(), rpc.Peer{}, request)
 	require.ErrorContains(t, err, "no segment 7 in partition 1")
 }
 
 // TestAnswersToOperatorsAreBounded: a queue has many partitions, and each may give a large message.
 func TestAnswersToOperatorsAreBounded(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	url := s.Create("orders", "ChasquiPartitions", "8")
 	const messages = 20
 	for range messages {
@@ -85,5 +87,5 @@ func TestAnswersToOperatorsAreBounded(t *testing.T) {
 
 func scanAsOperator(t *testing.T, s *testServer, name string, request peek.Scan) (*peek.Page, error) {
 	call := &peek.OperatorCall[peek.Scan]{Account: testAccount, Queue: name, Request: &request}
-	return s.ServeScan(t.Context(), rpc.Peer{Role: "operator", ID: "alice"}, call)
+	return operator.ServeScan(s.Installed.Operator, t.Context(), rpc.Peer{Role: "operator", ID: "alice"}, call)
 }

@@ -1,4 +1,4 @@
-package frontend
+package operator_test
 
 import (
 	"encoding/json"
@@ -11,11 +11,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
-	"chasqui/metadata/catalog"
+	"chasqui/frontend/services/operator"
+	"chasqui/frontend/services/servicetest"
 	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 )
@@ -29,8 +31,8 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 		{"q", "DeadLetterMessage", peek.DeadLetter}, {"q.fifo", "DeadLetterMessage", peek.DeadLetter},
 	} {
 		t.Run(c.name+" "+string(c.action), func(t *testing.T) {
-			w := newWorld(t)
-			s := w.frontend(t)
+			w := servicetest.NewWorld(t)
+			s := start(t, w)
 			var kind []string
 			if strings.HasSuffix(c.name, ".fifo") {
 				kind = []string{"FifoQueue", "true", "ContentBasedDeduplication", "true"}
@@ -62,30 +64,27 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 }
 
 func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
-	w, log := newWorld(t), new(nodetest.LogQueue)
+	w, log := servicetest.NewWorld(t), new(nodetest.LogQueue)
 	w.Host.LogQueue = log
 	log.Stalled.Store(true)
-	s := w.frontend(t)
+	s := start(t, w)
 	url := s.Create("q")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "bad"})
-	record, err := w.GetQueue(t.Context(), testAccount, "q")
-	require.NoError(t, err)
 	request := &peek.Take{Action: peek.Delete, Addresses: []peek.Address{s.scanAll(t, url, peek.Scan{})[0].Address}}
-	user := &taker{server: s.Server, actor: &catalog.Actor{KeyID: "AKIAANN"}, client: s.partitions, record: record,
-		request: request}
-	_, err = user.run(t.Context())
-	require.ErrorIs(t, err, apierror.ErrNoAudit, "the trail takes no removals with access keys")
+	_, root, _, _ := w.WithSigners(t)
+	require.Contains(t, root.MayNot(protocol.TakeAction, inspection(t, url, request)), apierror.ErrNoAudit.Message,
+		"the trail takes no removals with access keys")
 
 	call := &peek.OperatorCall[peek.Take]{Account: testAccount, Queue: "q", Request: request}
-	taken, err := s.ServeTake(t.Context(), rpc.Peer{ID: "ann"}, call)
+	taken, err := operator.ServeTake(s.Installed.Operator, t.Context(), rpc.Peer{ID: "ann"}, call)
 	require.NoError(t, err)
 	require.Equal(t, peek.Done, taken.Outcomes[0].Status, "the message was still there")
 }
 
 func TestAVisitorsDeleteOfAWaitingMessageIsAudited(t *testing.T) {
-	w, log := newWorld(t), new(nodetest.Output)
+	w, log := servicetest.NewWorld(t), new(nodetest.Output)
 	w.Host.Log = slog.New(slog.NewTextHandler(log, nil))
-	s := w.frontend(t)
+	s := start(t, w)
 	url := s.Create("q")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "waiting"})
 	m := s.scanAll(t, url, peek.Scan{})[0]
@@ -100,7 +99,7 @@ func TestAVisitorsDeleteOfAWaitingMessageIsAudited(t *testing.T) {
 func (s *testServer) takeAsVisitor(t *testing.T, url string, action peek.Action, m peek.Message) peek.Status {
 	body, err := json.Marshal(inspection(t, url, peek.Take{Action: action, Addresses: []peek.Address{m.Address}}))
 	require.NoError(t, err)
-	visitor := &Visitor{Operator: "alice@host", Account: testAccount}
+	visitor := &frontend.Visitor{Operator: "alice@host", Account: testAccount}
 	status, answer := s.Visit(httptest.NewRequest(http.MethodPost, "/", nil), visitor, protocol.TakeAction, body)
 	require.Equal(t, http.StatusOK, status, "%s", answer)
 	var response struct{ Result string }

@@ -1,4 +1,4 @@
-package frontend
+package operator
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// This file is the part of a take (operator_take.go) that moves messages. It finds the destination of each message,
+// This file is the part of a take (take.go) that moves messages. It finds the destination of each message,
 // checks that the caller may send there, and changes the message if the take asks for that.
 
 // destination is a queue to which a take moves messages. It may be the internal queue of a topic's subscription.
@@ -29,7 +29,7 @@ type destination struct {
 	copies bool
 	// refusal says why no message can move there, or is nil. record may then be nil.
 	refusal error
-	// capBytes is 0 unless the take must respect a cap (operator_caps.go). storedBytes includes the take's own moves.
+	// capBytes is 0 unless the take must respect a cap (caps.go). storedBytes includes the take's own moves.
 	capBytes, storedBytes int64
 }
 
@@ -45,7 +45,7 @@ func (d *destination) describe(outcome *peek.Outcome, id protocol.MessageID) {
 	if d == nil {
 		return
 	}
-	outcome.To = OriginName(d.target())
+	outcome.To = peek.OriginName(d.target())
 	outcome.ID = id.String()
 	if !catalog.BelongsToTopic(d.record.Name) {
 		outcome.Queue = d.record.Name
@@ -89,7 +89,8 @@ func (t *taker) prepareMove(ctx context.Context, item *takeItem) error {
 	}
 	item.destination = d
 	if d.record.FIFO && item.Group == "" && change.Set == nil {
-		return peek.Refusal("the message has no message group, which FIFO queue " + OriginName(d.target()) + " requires")
+		name := peek.OriginName(d.target())
+		return peek.Refusal("the message has no message group, which FIFO queue " + name + " requires")
 	}
 	if change.Set == nil && !d.copies {
 		return nil
@@ -106,15 +107,15 @@ func (t *taker) prepareMove(ctx context.Context, item *takeItem) error {
 	if err != nil {
 		return err
 	}
-	if err := checkBatchEntry(d.record, outgoing); err != nil || d.copies {
+	if err := t.frontend.Rules.CheckEntry(d.record, outgoing); err != nil || d.copies {
 		return err
 	}
-	encrypter, err := t.server.keys.Encrypter(ctx, d.record)
+	encrypter, err := t.frontend.Keys().Encrypter(ctx, d.record)
 	if err != nil {
 		return err
 	}
 	outgoing.Sender = item.SenderID // a subscription recognizes its dead letters by their sender
-	send := t.server.encodeMessage(&requestState{}, d.record, encrypter, outgoing, protocol.BodyDigest(outgoing.Body))
+	send := t.frontend.Queues("").Encode(d.record, encrypter, "", outgoing)
 	send.MessageID = item.MessageID
 	send.DelayMs = 0
 	item.replacement = &send
@@ -154,7 +155,7 @@ func (t *taker) destinationOf(ctx context.Context, item *takeItem) (*destination
 	case d.refusal != nil:
 		return nil, d.refusal
 	case t.request.To == "" && hasOrigin && partitions.IsNewerThanDeadLetter(d.record, item.ArrivedMs):
-		return nil, peek.Refusal("the message came from an earlier queue with the name " + OriginName(target) +
+		return nil, peek.Refusal("the message came from an earlier queue with the name " + peek.OriginName(target) +
 			": specify a destination")
 	case d.record.IsLog() && (!hasOrigin || origin != target):
 		// A move would reach only the log's own consumers, but a new message is for all its consumer groups.
@@ -176,12 +177,12 @@ func (t *taker) isOnlyInLog(item *takeItem) bool { return t.record.LogID != 0 &&
 // targetOf returns the name of a message's destination. If that is a subscription, the caller may move messages there.
 func (t *taker) targetOf(ctx context.Context, origin queue.Target, hasOrigin bool) (target queue.Target, err error) {
 	to := t.request.To
-	toSubscription := t.server.services.isMoveTarget(to)
+	toSubscription := t.config.Subscriptions.IsTarget(to)
 	switch {
 	case strings.Contains(to, "/"):
-		target.Account, target.Name, err = t.caller.parseQueueURL(to)
+		target.Account, target.Name, err = t.caller.ParseQueueURL(to)
 		return target, err
-	case to != "" && !toSubscription && !validQueueName(to):
+	case to != "" && !toSubscription && !t.frontend.Rules.IsQueueName(to):
 		return target, peek.Refusal(fmt.Sprintf("%q is not the name of a queue", to))
 	case to != "" && !toSubscription:
 		return queue.Target{Account: t.record.Account, Name: to}, nil
@@ -222,24 +223,23 @@ func (t *taker) lookUpOrigins(ctx context.Context) (*deadLetterOrigins, error) {
 	if t.routes.origins != nil {
 		return t.routes.origins, nil
 	}
-	const firstPage = ""
-	queues, _, err := t.server.catalog.ListSources(ctx, t.record.Account, t.record.Name, firstPage, originsCheckedMax)
+	const firstPage, limit = "", 20 // the take must only know whether there are none, one or more
+	queues, _, err := t.frontend.Catalog.ListSources(ctx, t.record.Account, t.record.Name, firstPage, limit)
 	if err != nil {
 		return nil, err
 	}
 	queues = slices.DeleteFunc(queues, func(name string) bool { return name == t.record.Name })
 	origins := &deadLetterOrigins{queues: queues}
-	if targets := t.server.services.moveTargets; targets != nil {
-		origins.subscriptions, err = targets.Origins(ctx, t.record)
-		if err != nil {
-			return nil, err
-		}
-		origins.route, err = targets.Route(ctx, t.server.describeCaller(t.caller), t.record, t.request.To, len(queues) > 0)
-		if err != nil && !isRefusal(err) {
-			return nil, err
-		}
-		origins.refusal = err
+	subscriptions := t.config.Subscriptions
+	origins.subscriptions, err = subscriptions.Origins(ctx, t.record)
+	if err != nil {
+		return nil, err
 	}
+	origins.route, err = subscriptions.Route(ctx, t.caller.Caller, t.record, t.request.To, len(queues) > 0)
+	if err != nil && !t.isRefusal(err) {
+		return nil, err
+	}
+	origins.refusal = err
 	t.routes.origins = origins
 	return origins, nil
 }
@@ -261,20 +261,19 @@ func (t *taker) knownDestination(ctx context.Context, target queue.Target) (*des
 }
 
 func (t *taker) lookUpDestination(ctx context.Context, target queue.Target) (*destination, error) {
-	s := t.server
-	record, err := s.lookupsFor(&t.caller.requestState, target.Account).catalog.GetQueue(ctx, target.Account, target.Name)
+	record, err := t.caller.Lookup(ctx, target.Account, target.Name)
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
-		return &destination{refusal: peek.Refusal(OriginName(target) + " does not exist: restore or create it, " +
+		return &destination{refusal: peek.Refusal(peek.OriginName(target) + " does not exist: restore or create it, " +
 			"or specify another destination")}, nil
 	case err != nil:
 		return nil, err
 	case record.ID == t.record.ID && t.states != queue.OnlyDeleted:
 		return &destination{refusal: peek.Refusal("the destination is the queue itself: specify another one")}, nil
 	}
-	if t.caller.needsAuthorization() && !catalog.BelongsToTopic(target.Name) { // targetOf has authorized a subscription
-		err := s.authorize(t.caller, "SendMessage", record)
-		if err != nil && !isRefusal(err) {
+	if !catalog.BelongsToTopic(target.Name) { // targetOf has authorized a subscription
+		err := t.authorize("SendMessage", record)
+		if err != nil && !t.isRefusal(err) {
 			return nil, err
 		}
 		if err != nil {
@@ -301,17 +300,14 @@ func (t *taker) copyAndDelete(ctx context.Context, batch []takeItem) error {
 		entries[i] = *outgoing
 		entries[i].ID = strconv.Itoa(i)
 	}
-	state := t.caller.requestState
-	state.reauthorize = nil // it would ask for the permissions on the take's own queue
-	response, err := t.server.storeBatch(ctx, &state, d.record, entries)
+	stored, err := t.caller.SendBatch(ctx, d.record, entries)
 	if err != nil {
 		for i := range batch {
-			batch[i].setOutcome(queue.OK, err)
+			t.setOutcome(&batch[i], queue.OK, err)
 		}
 		return err
 	}
 
-	stored := response.(*protocol.SendMessageBatchResponse)
 	var deleteErr error
 	for _, sent := range stored.Successful {
 		item := &batch[slices.IndexFunc(entries, func(e protocol.OutgoingMessage) bool { return e.ID == sent.ID })]
@@ -352,11 +348,12 @@ func (t *taker) confirmDestinations(ctx context.Context) {
 		if d := t.routes.destinations[target]; d.refusal != nil || d.copies {
 			continue
 		}
-		if _, err := t.server.records.Renew(ctx, target.Account, target.Name); !errors.Is(err, metadata.ErrNoSuchQueue) {
+		_, err := t.frontend.Records.Renew(ctx, target.Account, target.Name)
+		if !errors.Is(err, metadata.ErrNoSuchQueue) {
 			continue
 		}
 		for _, outcome := range t.outcomes {
-			if outcome.Status == peek.Done && outcome.To == OriginName(target) {
+			if outcome.Status == peek.Done && outcome.To == peek.OriginName(target) {
 				*outcome = peek.Outcome{Status: peek.Unknown, Reason: outcome.To + " has just been deleted, so the message " +
 					"may still be here"}
 			}

@@ -1,4 +1,4 @@
-package frontend
+package operator
 
 import (
 	"cmp"
@@ -11,16 +11,14 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
-	"chasqui/frontend/apierror"
 	"chasqui/frontend/consequence"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
 
-// This file is the part of a take (operator_take.go) that acts on kept messages, which a queue has kept after their
+// This file is the part of a take (take.go) that acts on kept messages, which a queue has kept after their
 // delete (backend/queue/kept.go). A move replays them, and a delete erases them.
 
 const (
@@ -49,10 +47,8 @@ func (t *taker) checkErasure(toOtherQueue bool) error {
 		return nil
 	}
 	// A consumer may delete messages, but must not erase what it has deleted. This permission could turn keeping off.
-	if t.caller != nil && t.caller.needsAuthorization() {
-		if err := t.server.authorize(t.caller, "SetQueueAttributes", t.record); err != nil {
-			return err
-		}
+	if err := t.authorize("SetQueueAttributes", t.record); err != nil {
+		return err
 	}
 	if t.record.Attributes.DeletionProtection {
 		return peek.Refusal("the queue is protected against deletion, so its deleted messages can only be replayed to " +
@@ -73,18 +69,14 @@ func (t *taker) eraseAll(ctx context.Context) (*peek.Taken, error) {
 	if err := t.checkKept(); err != nil {
 		return nil, err
 	}
-	event := t.server.eventOfRemoval(t.actor, t.record, catalog.Removal{})
-	event.Name = "EraseDeletedMessages"
-	event.Changed = nil
-	if err := t.server.auditAttempt(ctx, event); err != nil {
+	log := t.frontend.Audit
+	event := log.Event(t.actor, t.record, "EraseDeletedMessages", nil)
+	if err := log.Attempt(ctx, event); err != nil {
 		return nil, err
 	}
 	err := t.client.EraseKept(ctx, t.record)
-	line := metadata.RecordOf(event)
-	if err != nil { // some partitions may have erased their messages
-		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
-	}
-	t.server.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
+	isUnknown := err != nil // some partitions may have erased their messages
+	log.Outcome(ctx, event, isUnknown)
 	return &peek.Taken{}, err
 }
 
@@ -92,7 +84,7 @@ func (t *taker) eraseAll(ctx context.Context) (*peek.Taken, error) {
 func (t *taker) prepareReplay(ctx context.Context, item *takeItem) (err error) {
 	target := queue.Target{Account: t.record.Account, Name: t.record.Name}
 	if t.request.To != "" {
-		if t.server.services.isMoveTarget(t.request.To) {
+		if t.config.Subscriptions.IsTarget(t.request.To) {
 			return peek.Refusal("deleted messages can be replayed only to a queue")
 		}
 		const hasOrigin = false
@@ -121,17 +113,16 @@ func (t *taker) takeKept(ctx context.Context, byPartition map[int][]peek.Address
 	var items []takeItem
 	isIncomplete := map[int]bool{}
 	for _, partition := range slices.Sorted(maps.Keys(byPartition)) {
-		incomplete, err := t.eachPage(ctx, partition, byPartition[partition], func(page []takeItem) (bool, error) {
-			items = append(items, page...)
-			return true, nil
-		})
-		if err != nil {
-			return err
+		for page, err := range t.pages(ctx, partition, byPartition[partition]) {
+			if err != nil {
+				return err
+			}
+			items = append(items, page.items...)
+			isIncomplete[partition] = isIncomplete[partition] || page.incomplete
 		}
-		if incomplete && t.record.FIFO { // later messages would overtake the unread ones
+		if isIncomplete[partition] && t.record.FIFO { // later messages would overtake the unread ones
 			return peek.Refusal(queue.ErrUnreadable.Error())
 		}
-		isIncomplete[partition] = incomplete
 	}
 
 	place := map[peek.Address]int{}
@@ -180,7 +171,7 @@ func (t *taker) awaitOtherPartitions(ctx context.Context, partition int) error {
 	if !t.record.FIFO || len(t.record.Grown) == 0 || t.request.Action != peek.Move {
 		return nil
 	}
-	clock := t.server.host.Clock
+	clock := t.frontend.Host.Clock
 	query := queue.ScanQuery{Limit: queue.ScanMax, Follow: true, NoBodies: true, States: queue.States(queue.StateMoving)}
 	isElsewhere := func(m partitions.Peeked) bool { return m.Partition != partition && m.Trail.IsDeleted() }
 	for began := clock.Now(); node.Since(clock, began) < settlePatience; {
@@ -193,23 +184,4 @@ func (t *taker) awaitOtherPartitions(ctx context.Context, partition int) error {
 		}
 	}
 	return fmt.Errorf("%w: earlier messages of the replay have not arrived yet", backend.ErrUnavailable)
-}
-
-// DescribeTrail adds to shown what is known about who has handled the message. For a deleted message, it also sets the
-// place that it had in its queue.
-func (m *Peeked) DescribeTrail(shown *peek.Message) {
-	trail := m.Trail.Value()
-	shown.Consumer = trail.Consumer.Name
-	shown.Failure = trail.Consumer.Failure
-	shown.Cause = peek.Cause{Consumer: trail.Cause.Name, Failure: trail.Cause.Failure}
-	shown.Replayed = trail.Replayed
-	shown.Replaying = m.State == queue.StateMoving && m.Trail.IsDeleted()
-	if m.State != queue.StateDeleted {
-		return
-	}
-	shown.Deleted = time.UnixMilli(trail.Deletion.AtMs).UTC()
-	shown.DeletedBy = trail.Deletion.By
-	shown.Purged = trail.Deletion.Purged
-	shown.Arrived = time.UnixMilli(trail.Deletion.EnqueuedMs).UTC()
-	shown.Seq = trail.Deletion.Seq
 }

@@ -1,12 +1,14 @@
-package frontend
+package operator
 
 import (
 	"context"
 	"errors"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/msgtrace"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -18,31 +20,19 @@ import (
 const errOnlyFailed peek.Refusal = "the failed deliveries of a subscription can only be listed, and replayed to it"
 
 // subscriptionNamedBy returns the internal queue of the subscription that a request names, or false if it names none.
-func (s *Server) subscriptionNamedBy(c *caller) (target queue.Target, ok bool) {
-	if s.services.topics == nil {
-		return queue.Target{}, false
-	}
-	target = s.services.topics.SubscriptionNamed(c.queueURLParam)
-	if c.singleAccount {
-		target.Account = c.account
+func (s *Service) subscriptionNamedBy(c *extension.ActionCaller, req *protocol.InspectRequest) (queue.Target, bool) {
+	target := s.config.Topics.SubscriptionNamed(req.QueueURL)
+	if c.SingleAccount {
+		target.Account = c.Account
 	}
 	return target, target.Name != ""
 }
 
-// inspectedQueue returns the current record of the queue or the subscription that a scan or a take names.
-func (s *Server) inspectedQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
-	if target, ok := s.subscriptionNamedBy(c); ok {
-		return s.lookupsFor(&c.requestState, target.Account).catalog.GetQueue(ctx, target.Account, target.Name)
-	}
-	return s.currentQueue(ctx, c)
-}
-
 // authorizeFailed returns an error unless the caller may manage a subscription. Another account must not learn whether
 // the topic exists.
-func (s *Server) authorizeFailed(ctx context.Context, c *caller, subscription queue.Target) error {
+func (s *Service) authorizeFailed(ctx context.Context, c *extension.ActionCaller, subscription queue.Target) error {
 	name, _ := catalog.ParseTopicRecord(subscription.Name)
-	call := &serviceCall{s: s, c: c}
-	topic, err := call.Lookup(ctx, subscription.Account, catalog.TopicRecord(name))
+	topic, err := c.Lookup(ctx, subscription.Account, catalog.TopicRecord(name))
 	described := new(msgtrace.Topic)
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
@@ -50,7 +40,7 @@ func (s *Server) authorizeFailed(ctx context.Context, c *caller, subscription qu
 	case err != nil:
 		return err
 	default:
-		described, err = s.services.topics.Describe(ctx, topic)
+		described, err = s.config.Topics.Describe(ctx, topic)
 		if err != nil {
 			return err
 		}
@@ -61,16 +51,16 @@ func (s *Server) authorizeFailed(ctx context.Context, c *caller, subscription qu
 			subscriber = sub.Endpoint()
 		}
 	}
-	return msgtrace.AuthorizeManager(&traceCluster{server: s, caller: c, state: &c.requestState}, topic, subscriber)
+	return msgtrace.AuthorizeManager(&traceCluster{Service: s, caller: c}, topic, subscriber)
 }
 
 // scanFailed is scanForOperator for a subscription. Its only moving messages are failed deliveries that are replayed.
-func (s *Server) scanFailed(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*peek.Page, error) {
+func (s *Service) scanFailed(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*peek.Page, error) {
 	if request.State != peek.Deleted && request.State != peek.Moving {
 		return nil, errOnlyFailed
 	}
 	if record.Attributes.KeepDeleted == 0 { // no delivery has failed yet
-		now := s.host.QueueClock().Now().UTC()
+		now := s.frontend.Host.QueueClock().Now().UTC()
 		return &peek.Page{Messages: []peek.Message{}, Now: now, Progress: peek.Progress{Done: true}}, nil
 	}
 	return s.scanForOperator(ctx, record, request)

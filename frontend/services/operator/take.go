@@ -1,9 +1,10 @@
-package frontend
+package operator
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/metadata/catalog"
@@ -19,7 +21,7 @@ import (
 
 // A take deletes or moves messages that a scan has found, even while a consumer holds them. This file reads the
 // messages at the given addresses, decides about each, and sends the partitions one command for each batch.
-// operator_move.go finds the destinations of moves, and operator_remove.go has the checks and the audit records.
+// move.go finds the destinations of moves, and remove.go has the checks and the audit records.
 
 const (
 	// takePatience is the time after which a take begins no further batch. A batch may wait a second for its moves.
@@ -30,9 +32,9 @@ const (
 
 // taker executes one take.
 type taker struct {
-	server *Server
+	*Service
 	// caller is nil for an operator's RPC.
-	caller  *caller
+	caller  *extension.ActionCaller
 	actor   *catalog.Actor
 	client  *partitions.Client
 	record  *catalog.Queue
@@ -51,9 +53,17 @@ type taker struct {
 type takeItem struct {
 	*Peeked
 	outcome *peek.Outcome
-	// destination and replacement are for a move; see operator_move.go.
+	// destination and replacement are for a move; see move.go.
 	destination *destination
 	replacement *queue.Send
+}
+
+// failureOfTake returns the cause of the dead letters that a take makes. by names its caller.
+func failureOfTake(take *peek.Take, by string) string {
+	if take.Action != peek.DeadLetter {
+		return ""
+	}
+	return "moved to the dead-letter queue by " + by
 }
 
 // run executes the take. After an error, it has changed nothing.
@@ -64,7 +74,7 @@ func (t *taker) run(ctx context.Context) (*peek.Taken, error) {
 	if err := t.check(); err != nil {
 		return nil, err
 	}
-	t.began = t.server.host.Clock.Now()
+	t.began = t.frontend.Host.Clock.Now()
 	t.stoppedGroups = map[peek.Sequence]bool{}
 	t.outcomes = map[peek.Address]*peek.Outcome{}
 	byPartition := map[int][]peek.Address{}
@@ -114,6 +124,14 @@ func (t *taker) check() (err error) {
 	return err
 }
 
+// authorize returns an error unless the policies let the caller execute an action of SQS on a queue.
+func (t *taker) authorize(action string, record *catalog.Queue) error {
+	if !needsAuthorization(t.caller) {
+		return nil
+	}
+	return t.caller.Authorize(nil, action, record)
+}
+
 func (t *taker) hasChangedSomething() bool {
 	for _, outcome := range t.outcomes {
 		if outcome.Status == peek.Done || outcome.Status == peek.Unknown {
@@ -127,57 +145,61 @@ func (t *taker) hasChangedSomething() bool {
 func (t *taker) failRest(err error) {
 	for _, outcome := range t.outcomes {
 		if outcome.Status == peek.Postponed {
-			*outcome = peek.Outcome{Status: peek.Failed, Reason: reasonOf(err)}
+			*outcome = peek.Outcome{Status: peek.Failed, Reason: t.reasonOf(err)}
 		}
 	}
 }
 
 // reasonOf returns what a user may know of an error.
-func reasonOf(err error) string {
+func (t *taker) reasonOf(err error) string {
 	if refusal, ok := errors.AsType[peek.Refusal](err); ok {
 		return string(refusal)
 	}
-	return apiErrorOf(err).Message
+	return t.frontend.Rules.ErrorOf(err).Message
 }
 
 // isOver reports whether the take must begin no further batch. The first batch is always begun.
 func (t *taker) isOver() bool {
-	return node.Since(t.server.host.Clock, t.began) >= takePatience && t.hasChangedSomething()
+	return node.Since(t.frontend.Host.Clock, t.began) >= takePatience && t.hasChangedSomething()
 }
 
 // takeWaiting takes messages that are not deleted.
 func (t *taker) takeWaiting(ctx context.Context, byPartition map[int][]peek.Address) error {
 	// A split takes messages to partitions with higher numbers, so this order keeps that of each message group.
 	for _, partition := range slices.Sorted(maps.Keys(byPartition)) {
-		isOver := t.isOver()
-		if isOver {
+		if t.isOver() {
 			return nil
 		}
-		incomplete, err := t.eachPage(ctx, partition, byPartition[partition], func(items []takeItem) (bool, error) {
-			for batch := range t.batches(items) {
+		incomplete := false
+		for page, err := range t.pages(ctx, partition, byPartition[partition]) {
+			if err != nil {
+				return err
+			}
+			for batch := range t.batches(page.items) {
 				if t.isOver() {
-					isOver = true
-					return false, nil
+					return nil
 				}
 				if err := t.execute(ctx, batch); err != nil {
-					return false, err
+					return err
 				}
 			}
-			return true, nil
-		})
-		if err != nil || isOver {
-			return err
+			incomplete = incomplete || page.incomplete
 		}
 		t.settleUnfound(byPartition[partition], incomplete)
 	}
 	return nil
 }
 
-// eachPage finds the messages whose addresses name one partition. They may have left it in a split. It calls visit with
-// those of each page that the take acts on, until visit returns false or an error. incomplete is true if some messages
-// could not be read.
-func (t *taker) eachPage(ctx context.Context, partition int, addresses []peek.Address,
-	visit func([]takeItem) (wantsMore bool, err error)) (incomplete bool, err error) {
+// takePage has those messages of one page of a scan that the take acts on.
+type takePage struct {
+	items []takeItem
+	// incomplete is true if some messages could not be read.
+	incomplete bool
+}
+
+// pages finds the messages whose addresses name one partition. They may have left it in a split. The caller must stop
+// at the first error.
+func (t *taker) pages(ctx context.Context, partition int, addresses []peek.Address) iter.Seq2[takePage, error] {
 	query := queue.ScanQuery{Limit: queue.ScanMax, Follow: true, NoBodies: !t.needsBodies()}
 	if t.states == queue.OnlyDeleted {
 		query.States = queue.OnlyDeleted
@@ -185,26 +207,24 @@ func (t *taker) eachPage(ctx context.Context, partition int, addresses []peek.Ad
 	for _, address := range addresses {
 		query.Seqs = append(query.Seqs, address.Seq)
 	}
-	cursor := partitions.PartitionCursor(t.record, partition)
-	for done := false; !done; {
-		page, err := t.client.Scan(ctx, t.record, cursor, query)
-		if errors.Is(err, partitions.ErrBadCursor) { // the queue has no such partition
-			break
+	return func(yield func(takePage, error) bool) {
+		cursor := partitions.PartitionCursor(t.record, partition)
+		for done := false; !done; {
+			stored, err := t.client.Scan(ctx, t.record, cursor, query)
+			if errors.Is(err, partitions.ErrBadCursor) { // the queue has no such partition
+				return
+			}
+			if err != nil {
+				yield(takePage{}, err)
+				return
+			}
+			items, err := t.decideAll(ctx, partition, stored.Messages)
+			if !yield(takePage{items: items, incomplete: stored.Incomplete}, err) {
+				return
+			}
+			cursor, _, done = stored.After(len(stored.Messages))
 		}
-		if err != nil {
-			return false, err
-		}
-		items, err := t.decideAll(ctx, partition, page.Messages)
-		if err != nil {
-			return false, err
-		}
-		if wantsMore, err := visit(items); !wantsMore || err != nil {
-			return false, err
-		}
-		cursor, _, done = page.After(len(page.Messages))
-		incomplete = incomplete || page.Incomplete
 	}
-	return incomplete, nil
 }
 
 // needsBodies reports whether the take may have to change or copy its messages.
@@ -228,13 +248,9 @@ func (t *taker) settleUnfound(addresses []peek.Address, incomplete bool) {
 // decideAll returns those of the stored messages that the take acts on, and sets the outcomes of the others. partition
 // is the one in their addresses.
 func (t *taker) decideAll(ctx context.Context, partition int, stored []partitions.Peeked) ([]takeItem, error) {
-	opener := &messageOpener{server: t.server, record: t.record, hasBodies: t.needsBodies()}
-	if opener.hasBodies {
-		var err error
-		opener.decrypter, err = t.server.decrypterFor(ctx, t.record, stored)
-		if err != nil {
-			return nil, err
-		}
+	opener, err := t.openerFor(ctx, t.record, stored, t.needsBodies())
+	if err != nil {
+		return nil, err
 	}
 
 	var items []takeItem
@@ -249,13 +265,14 @@ func (t *taker) decideAll(ctx context.Context, partition int, stored []partition
 			return nil, err
 		}
 		item := takeItem{Peeked: &m, outcome: outcome}
-		switch err := t.decide(ctx, &item); {
+		err = t.decide(ctx, &item)
+		switch {
 		case err == nil:
 			items = append(items, item)
 		case errors.Is(err, errSkipped):
 			outcome.Status = peek.Skipped
-		case isRefusal(err):
-			*outcome = peek.Outcome{Status: peek.Refused, Reason: reasonOf(err)}
+		case t.isRefusal(err):
+			*outcome = peek.Outcome{Status: peek.Refused, Reason: t.reasonOf(err)}
 			t.stoppedGroups[t.request.SequenceOf(m.Group, m.SourceARN)] = t.record.FIFO
 		default:
 			return nil, err
@@ -268,11 +285,11 @@ func (t *taker) decideAll(ctx context.Context, partition int, stored []partition
 var errSkipped = errors.New("the message is not selected")
 
 // isRefusal reports whether an error is about the request, so that a retry would fail too.
-func isRefusal(err error) bool {
+func (t *taker) isRefusal(err error) bool {
 	if errors.As(err, new(peek.Refusal)) {
 		return true
 	}
-	fault := apiErrorOf(err).Fault()
+	fault := t.frontend.Rules.ErrorOf(err).Fault()
 	return fault.Sender && !fault.Temporary
 }
 
@@ -294,7 +311,7 @@ func (t *taker) decide(ctx context.Context, item *takeItem) error {
 }
 
 // batches divides messages into runs that one command can take.
-func (t *taker) batches(items []takeItem) func(func([]takeItem) bool) {
+func (t *taker) batches(items []takeItem) iter.Seq[[]takeItem] {
 	size := func(item *takeItem) int {
 		switch {
 		case item.replacement != nil:
@@ -361,16 +378,16 @@ func (t *taker) takeBatch(ctx context.Context, batch []takeItem) error {
 	}
 	codes, err := t.client.Take(ctx, t.record, batch[0].Partition, take)
 	for i := range batch {
-		batch[i].setOutcome(codes[i], err)
+		t.setOutcome(&batch[i], codes[i], err)
 	}
 	return err
 }
 
 // setOutcome records the result of the command that takes a message.
-func (item *takeItem) setOutcome(code queue.Code, err error) {
+func (t *taker) setOutcome(item *takeItem, code queue.Code, err error) {
 	switch {
-	case err != nil && (apiErrorOf(err) == apierror.ErrUnknownOutcome || errors.Is(err, partitions.ErrPartial)):
-		*item.outcome = peek.Outcome{Status: peek.Unknown, Reason: reasonOf(err)}
+	case err != nil && t.frontend.Rules.ErrorOf(err) == apierror.ErrUnknownOutcome:
+		*item.outcome = peek.Outcome{Status: peek.Unknown, Reason: t.reasonOf(err)}
 	case err != nil: // the take ends, and fails the messages that it has not reached
 	case code == queue.OK:
 		*item.outcome = peek.Outcome{Status: peek.Done}
@@ -387,7 +404,7 @@ func (t *taker) removeOneByOne(ctx context.Context, batch []takeItem) error {
 	for i := range batch {
 		item := &batch[i]
 		code, err := t.removeOne(ctx, item)
-		item.setOutcome(code, err)
+		t.setOutcome(item, code, err)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package frontend
+package operator_test
 
 import (
 	"encoding/json"
@@ -16,8 +16,20 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/operator"
+	"chasqui/frontend/services/servicetest"
 	"chasqui/node/rpc"
 )
+
+const testAccount = frontendtest.Account
+
+// document is a JSON object.
+type document = map[string]any
+
+// testServer is a frontend with all services.
+type testServer struct{ *servicetest.Server }
+
+func start(t *testing.T, w *servicetest.World) *testServer { return &testServer{w.WithServices(t)} }
 
 // inspection returns the parameters of a scan or a take.
 func inspection(t *testing.T, url string, request any) document {
@@ -85,7 +97,7 @@ func TestAFilteredRedriveLeavesTheOtherMessagesAlone(t *testing.T) {
 		"": {"ChasquiPartitions", "1"}, ".fifo": {"FifoQueue", "true", "ContentBasedDeduplication", "true"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newWorld(t).frontend(t)
+			s := start(t, servicetest.NewWorld(t))
 			url, dead := withDeadLetters(s, suffix, attributes...)
 			where := &fields.Condition{Field: fields.Field{Name: "currency", Value: "CHF"}}
 			before := s.scanAll(t, dead, peek.Scan{})
@@ -114,7 +126,7 @@ func TestAFilteredRedriveLeavesTheOtherMessagesAlone(t *testing.T) {
 
 func TestTheFiltersOfAScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newWorld(t).frontend(t)
+		s := start(t, servicetest.NewWorld(t))
 		_, dead := withDeadLetters(s, "", "ChasquiPartitions", "3")
 		all := s.scanAll(t, dead, peek.Scan{})
 		require.Len(t, all, 30)
@@ -143,12 +155,12 @@ func TestTheFiltersOfAScan(t *testing.T) {
 }
 
 func TestAScanFollowsNewMessages(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	url := s.Create("q", "ChasquiPartitions", "2")
 	send := func(body string) { s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": body}) }
 	call := &peek.OperatorCall[peek.Scan]{Account: testAccount, Queue: "q", Request: &peek.Scan{Limit: 9, Follow: true}}
 	next := func() []string {
-		page, err := s.ServeScan(t.Context(), rpc.Peer{}, call)
+		page, err := operator.ServeScan(s.Installed.Operator, t.Context(), rpc.Peer{}, call)
 		require.NoError(t, err)
 		call.Request.Cursor = page.Cursor
 		return bodiesOf(page.Messages)
@@ -164,7 +176,7 @@ func TestAScanFollowsNewMessages(t *testing.T) {
 
 func TestWhereATakeMovesMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newWorld(t).frontend(t)
+		s := start(t, servicetest.NewWorld(t))
 		url, dead := withDeadLetters(s, "")
 		all := s.scanAll(t, dead, peek.Scan{})
 		moveTo := func(to string, m peek.Message) peek.Outcome {
@@ -193,7 +205,7 @@ func TestWhereATakeMovesMessages(t *testing.T) {
 }
 
 func TestAFIFOGroupStopsAtAMessageThatCannotMove(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	fifo := []string{"FifoQueue", "true", "ContentBasedDeduplication", "true"}
 	from, to := s.Create("from.fifo", fifo...), s.Create("to.fifo", fifo...)
 	for i, body := range []string{"no JSON", order(1, "CHF"), order(2, "CHF")} {
@@ -209,7 +221,7 @@ func TestAFIFOGroupStopsAtAMessageThatCannotMove(t *testing.T) {
 
 // A redrive by hand needs the same permissions as receiving, sending and deleting the messages.
 func TestThePermissionsOfAScanAndATake(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
+	identities, root, ann, _ := servicetest.NewWorld(t).WithSigners(t)
 	root.May("CreateQueue", document{"QueueName": "from"})
 	root.May("CreateQueue", document{"QueueName": "to"})
 	url := "http://sqs.test/" + testAccount + "/from"
@@ -252,7 +264,7 @@ func TestThePermissionsOfAScanAndATake(t *testing.T) {
 }
 
 func TestAnAddressWithoutAnIDSelectsTheMessageAtItsPosition(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	url := s.Create("q", "ChasquiPartitions", "1")
 	for _, body := range []string{"one", "two"} {
 		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": body})

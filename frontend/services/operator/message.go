@@ -1,4 +1,4 @@
-package frontend
+package operator
 
 import (
 	"bytes"
@@ -13,15 +13,14 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/encryption"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/fields"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
-	"chasqui/node/rpc"
 )
 
-// Peeking shows the messages of a queue without receiving them. The web console and the chasqui command peek through a
-// frontend, because the backend hosts have only ciphertext. Messages are encrypted with data keys, and a message is
+// This file turns stored messages into what people see. Messages are encrypted with data keys, and a message is
 // "locked" if this frontend cannot decrypt it.
 
 // Peeked is a message that a user views without receiving it.
@@ -42,13 +41,50 @@ type Peeked struct {
 
 // messageOpener converts stored messages of one queue to Peeked.
 type messageOpener struct {
-	server *Server
+	rules  extension.Rules
 	record *catalog.Queue
 	// hasBodies is false if the messages come without their bodies and attributes.
 	hasBodies bool
-	// decrypter is nil if encryption is off. Only describe needs receipts.
+	// decrypter is nil if encryption is off.
 	decrypter *encryption.Decrypter
-	receipts  *receiptCodec
+}
+
+// openerFor returns an opener for some stored messages of a queue.
+func (s *Service) openerFor(ctx context.Context, record *catalog.Queue, stored []partitions.Peeked,
+	hasBodies bool) (opener *messageOpener, err error) {
+	opener = &messageOpener{rules: s.frontend.Rules, record: record, hasBodies: hasBodies}
+	if hasBodies {
+		opener.decrypter, err = s.decrypterFor(ctx, record, stored)
+	}
+	return opener, err
+}
+
+// decrypterFor returns a decrypter for the found messages, after trying to fetch the data keys that are missing. It
+// returns nil if encryption is off.
+func (s *Service) decrypterFor(ctx context.Context, record *catalog.Queue,
+	found []partitions.Peeked) (*encryption.Decrypter, error) {
+	keys := s.frontend.Keys()
+	if keys == nil {
+		return nil, nil
+	}
+	decrypter, err := keys.Decrypter(ctx, record)
+	if err != nil {
+		return nil, err
+	}
+
+	var missingKeys []uint64
+	for i := range found {
+		if key := found[i].DataKey; !decrypter.Accepts(key) && !slices.Contains(missingKeys, key) {
+			missingKeys = append(missingKeys, key)
+		}
+	}
+	if len(missingKeys) == 0 {
+		return decrypter, nil
+	}
+	if _, err := keys.Unlock(ctx, record, missingKeys); err != nil {
+		return decrypter, nil // the messages are shown as locked
+	}
+	return keys.Decrypter(ctx, record)
 }
 
 // open decrypts a message in place, and decodes its attributes.
@@ -59,9 +95,9 @@ func (o *messageOpener) open(stored *partitions.Peeked) (m Peeked, err error) {
 		return m, nil
 	}
 	hasKey := o.decrypter == nil || o.decrypter.Accepts(m.DataKey)
-	decrypted := hasKey && m.DataKey == 0 // decrypt would compute a digest, which a search does not need
+	decrypted := hasKey && m.DataKey == 0 // Decrypt would compute a digest, which a search does not need
 	if hasKey && !decrypted {
-		_, decrypted = o.server.decrypt(o.decrypter, o.record, &m.Message, encryption.PlainBody)
+		decrypted = o.rules.Decrypt(o.decrypter, o.record, &m.Message)
 	}
 	if !decrypted {
 		m.Locked = true
@@ -78,13 +114,12 @@ func (o *messageOpener) open(stored *partitions.Peeked) (m Peeked, err error) {
 // describe adds the receipt handle and the system attributes to an open message.
 func (o *messageOpener) describe(m *Peeked) (err error) {
 	if m.State != queue.StateDeleted {
-		m.ReceiptHandle = o.receipts.encode(partitions.Handle{Partition: m.Partition, Handle: m.ToDelete})
+		m.ReceiptHandle = o.rules.Receipt(o.record, partitions.Handle{Partition: m.Partition, Handle: m.ToDelete})
 	}
 	if m.Locked || !o.hasBodies {
 		return nil
 	}
-	m.System, err = o.server.systemAttributes(o.record, []string{"All"}, &m.Message)
-	m.DedupID = deduplicationIDIn(o.record, &m.Message)
+	m.System, m.DedupID, err = o.rules.SystemAttributes(o.record, &m.Message)
 	return err
 }
 
@@ -120,70 +155,16 @@ func (m *Peeked) setFields(content *fields.Message) {
 	}
 }
 
-// decrypterFor returns a decrypter for the found messages, after trying to fetch the data keys that are missing. It
-// returns nil if encryption is off.
-func (s *Server) decrypterFor(ctx context.Context, record *catalog.Queue,
-	found []partitions.Peeked) (*encryption.Decrypter, error) {
-	if s.keys == nil {
-		return nil, nil
-	}
-	decrypter, err := s.keys.Decrypter(ctx, record)
-	if err != nil {
-		return nil, err
-	}
-
-	var missingKeys []uint64
-	for i := range found {
-		if key := found[i].DataKey; !decrypter.Accepts(key) && !slices.Contains(missingKeys, key) {
-			missingKeys = append(missingKeys, key)
-		}
-	}
-	if len(missingKeys) == 0 {
-		return decrypter, nil
-	}
-	if _, err := s.keys.Unlock(ctx, record, missingKeys); err != nil {
-		return decrypter, nil // the messages are shown as locked
-	}
-	return s.keys.Decrypter(ctx, record)
-}
-
-// ServeSalvage returns the messages that can still be read from a segment that is damaged on all hosts. A message that
-// does not decrypt is probably damaged itself, and is shown as locked. The error wraps peek.ErrNoQueue if the queue
-// does not exist.
-func (s *Server) ServeSalvage(ctx context.Context, peer rpc.Peer, request *peek.Salvage) ([]peek.Message, error) {
-	record, err := s.queueForOperator(ctx, request.Account, request.Queue)
-	if err != nil {
-		return nil, err
-	}
-	found, err := s.partitions.Salvage(ctx, record, request.Partition, request.Segment)
-	if err != nil {
-		return nil, err
-	}
-	decrypter, err := s.decrypterFor(ctx, record, found)
-	if err != nil {
-		return nil, err
-	}
-	messages := make([]peek.Message, len(found))
-	for i := range found {
-		stored := found[i].Peeked // the embedded queue.Peeked
-		messages[i] = DecryptStored(stored, decrypter)
-		messages[i].Partition = request.Partition
-	}
-	s.host.Log.Info("an operator is saving the readable parts of damaged messages",
-		"operator", peer.ID, "account", request.Account, "queue", request.Queue, "messages", len(messages))
-	return messages, nil
-}
-
 // DecryptStored decrypts a message that was read directly from a backend host's disk, and converts it to the form that
 // operators see. The message is locked if it cannot be decrypted or decoded. decrypter may be nil.
 func DecryptStored(found queue.Peeked, decrypter *encryption.Decrypter) peek.Message {
 	m := Peeked{Peeked: partitions.Peeked{Scanned: queue.Scanned{Peeked: found}}}
 	m.Locked = decryptAndDecode(&m, decrypter) != nil
-	return OperatorView(&m)
+	return m.View()
 }
 
 // decryptAndDecode decrypts m if it is encrypted, and sets m.Attributes. Unlike messageOpener, it needs neither a
-// Server nor the queue's record, so it also works on the data directory of a stopped host.
+// frontend nor the queue's record, so it also works on the data directory of a stopped host.
 func decryptAndDecode(m *Peeked, decrypter *encryption.Decrypter) (err error) {
 	if m.DataKey != 0 { // the message is encrypted
 		if decrypter == nil {
@@ -203,40 +184,59 @@ func decryptAndDecode(m *Peeked, decrypter *encryption.Decrypter) (err error) {
 
 var errNoDataKeys = errors.New("there are no data keys")
 
-// OperatorView converts a peeked message to the form that operators see.
-func OperatorView(found *Peeked) peek.Message {
-	m := peek.Message{
-		ID:            protocol.MessageID(found.MessageID).String(),
-		Partition:     found.Partition,
-		Seq:           found.Seq,
-		State:         found.State.String(),
-		VisibleAt:     time.UnixMilli(found.VisibleAtMs).UTC(),
-		Sent:          time.UnixMilli(found.SentMs).UTC(),
-		Receives:      found.EarlierReceives + found.Receive, // in earlier queues, and in this one
-		Group:         found.Group,
-		Source:        found.SourceARN,
-		Locked:        found.Locked,
-		Schedule:      FormatSchedule(found.Schedule),
-		ReceiptHandle: found.ReceiptHandle,
+// View converts the message to the form that operators see.
+func (m *Peeked) View() peek.Message {
+	shown := peek.Message{
+		ID:            protocol.MessageID(m.MessageID).String(),
+		Partition:     m.Partition,
+		Seq:           m.Seq,
+		State:         m.State.String(),
+		VisibleAt:     time.UnixMilli(m.VisibleAtMs).UTC(),
+		Sent:          time.UnixMilli(m.SentMs).UTC(),
+		Receives:      m.EarlierReceives + m.Receive, // in earlier queues, and in this one
+		Group:         m.Group,
+		Source:        m.SourceARN,
+		Locked:        m.Locked,
+		Schedule:      peek.FormatSchedule(m.Schedule),
+		ReceiptHandle: m.ReceiptHandle,
 	}
-	if found.ArrivedMs != 0 { // only a scan knows these
-		m.Address = found.Address()
-		m.Arrived = time.UnixMilli(found.ArrivedMs).UTC()
+	if m.ArrivedMs != 0 { // only a scan knows these
+		shown.Address = m.Address()
+		shown.Arrived = time.UnixMilli(m.ArrivedMs).UTC()
 	}
-	found.DescribeTrail(&m)
-	if found.Locked {
-		return m
+	m.DescribeTrail(&shown)
+	if m.Locked {
+		return shown
 	}
-	m.Body = string(found.Body)
-	m.DeduplicationID = trimDedupScope(found.DedupID)
-	for _, a := range found.Attributes {
+	shown.Body = string(m.Body)
+	shown.DeduplicationID = protocol.TrimDedupScope(m.DedupID)
+	for _, a := range m.Attributes {
 		attribute := peek.Attribute{Name: a.Name, DataType: a.DataType}
 		if strings.HasPrefix(a.DataType, "Binary") {
 			attribute.Binary = a.Value
 		} else {
 			attribute.Value = string(a.Value)
 		}
-		m.Attributes = append(m.Attributes, attribute)
+		shown.Attributes = append(shown.Attributes, attribute)
 	}
-	return m
+	return shown
+}
+
+// DescribeTrail adds to shown what is known about who has handled the message. For a deleted message, it also sets the
+// place that it had in its queue.
+func (m *Peeked) DescribeTrail(shown *peek.Message) {
+	trail := m.Trail.Value()
+	shown.Consumer = trail.Consumer.Name
+	shown.Failure = trail.Consumer.Failure
+	shown.Cause = peek.Cause{Consumer: trail.Cause.Name, Failure: trail.Cause.Failure}
+	shown.Replayed = trail.Replayed
+	shown.Replaying = m.State == queue.StateMoving && m.Trail.IsDeleted()
+	if m.State != queue.StateDeleted {
+		return
+	}
+	shown.Deleted = time.UnixMilli(trail.Deletion.AtMs).UTC()
+	shown.DeletedBy = trail.Deletion.By
+	shown.Purged = trail.Deletion.Purged
+	shown.Arrived = time.UnixMilli(trail.Deletion.EnqueuedMs).UTC()
+	shown.Seq = trail.Deletion.Seq
 }

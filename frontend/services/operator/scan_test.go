@@ -1,4 +1,4 @@
-package frontend
+package operator_test
 
 import (
 	"encoding/json"
@@ -7,10 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/servicetest"
 )
 
 func TestPeekShowsMessagesAndChangesNothing(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := start(t, servicetest.NewWorld(t))
 	url := s.Create("q")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "one",
 		"MessageAttributes": document{"colour": document{"DataType": "String", "StringValue": "blue"}}})
@@ -34,13 +36,13 @@ func TestPeekShowsMessagesAndChangesNothing(t *testing.T) {
 
 // A schedule has a handle that ends it. There is no receive whose timeout the handle could change.
 func TestTheHandleOfAScheduleChangesNoTimeout(t *testing.T) {
-	s := newWorld(t).frontend(t)
-	url := s.Create("q", delayAttribute, "86400")
+	s := start(t, servicetest.NewWorld(t))
+	url := s.Create("q", "ChasquiMaximumDelay", "86400")
 	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "a", "MessageAttributes": document{
-		scheduleAttribute: document{"DataType": "String", "StringValue": "nightly; 0 3 * * *"}}})
+		protocol.ScheduleAttribute: document{"DataType": "String", "StringValue": "nightly; 0 3 * * *"}}})
 	var schedules []peek.Schedule
 	list := func() int {
-		require.NoError(t, json.Unmarshal([]byte(s.Attribute(url, schedulesAttribute).(string)), &schedules))
+		require.NoError(t, json.Unmarshal([]byte(s.Attribute(url, "ChasquiSchedules").(string)), &schedules))
 		return len(schedules)
 	}
 	require.Equal(t, 1, list())
