@@ -39,6 +39,12 @@ type Shortage struct {
 	Kept             KeptRequests
 }
 
+// shortageTags has the fields that follow the positional values of a report.
+var shortageTags = msgpack.Tags[Shortage]{
+	1: msgpack.Tag(func(s *Shortage) *KeptRequest { return &s.Kept.Recent }, keptRequestFields),
+	2: msgpack.Tag(func(s *Shortage) *KeptRequest { return &s.Kept.Lasting }, keptRequestFields),
+}
+
 // KeptRequests says what a host needs from the deleted messages that its slots keep. Recent is for the space that it
 // has now. Lasting leaves out a loss of disk space that may still be repaired (backend/budget/kept.go).
 type KeptRequests struct{ Recent, Lasting KeptRequest }
@@ -81,7 +87,7 @@ func (s *Shortage) Send(ctx context.Context, client *rpc.Client, address string)
 // Fields implements msgpack.Record.
 func (s *Shortage) Fields(f *msgpack.Fields) {
 	// optional is how many fields follow the four fixed ones.
-	optional := f.Begin(4, s.Disk != nil, s.EraseKeptUntilMs != 0, s.Kept != KeptRequests{})
+	optional := f.Begin(4, s.Disk != nil, s.EraseKeptUntilMs != 0, f.HasTagged(shortageTags, s))
 	f.String(&s.Host, queue.NameBytesMax)
 	f.Int64(&s.Limit)
 	f.Int64(&s.Used)
@@ -97,14 +103,11 @@ func (s *Shortage) Fields(f *msgpack.Fields) {
 		f.Int64(&s.EraseKeptUntilMs)
 	}
 	if optional > 2 {
-		f.Begin(2)
-		f.Record(&s.Kept.Recent)
-		f.Record(&s.Kept.Lasting)
+		f.Tagged(shortageTags, s)
 	}
 }
 
-// Fields implements msgpack.Record.
-func (r *KeptRequest) Fields(f *msgpack.Fields) {
+func keptRequestFields(f *msgpack.Fields, r *KeptRequest) {
 	f.Begin(2)
 	f.Record(&r.Erase)
 	f.Bool(&r.PauseReplays)

@@ -93,12 +93,10 @@ const (
 // call MethodChange, which covers everything that their clients can ask for. All other commands need MethodAdminister,
 // which frontends need not be allowed to call.
 func ChangeMethod(c *catalog.Command) rpc.Method {
-	switch c.Kind {
-	case catalog.KindSetIdentity, catalog.KindDeleteIdentity, catalog.KindInviteHost, catalog.KindRevokeHost,
-		catalog.KindSetVIPs, catalog.KindSetHostState,
-		catalog.KindBeginMigration, catalog.KindGrowQueue, catalog.KindChangeCell,
-		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport:
+	if c.Kind.Proposer() == catalog.ByOperator {
 		return MethodAdminister
+	}
+	switch c.Kind {
 	case catalog.KindSetDataKey:
 		// A frontend may only create a new key.
 		replacesKey := c.IfVersion != 0

@@ -27,10 +27,12 @@ import (
 func TestEveryAttributeOfAQueueIsClassified(t *testing.T) {
 	var names []string
 	for _, setting := range catalog.Settings() {
-		names = append(names, setting.Name)
+		if !setting.IsHarmless() {
+			names = append(names, setting.Name)
+		}
 	}
 	require.ElementsMatch(t, names, slices.Collect(maps.Keys(queueRules)),
-		"each attribute needs a rule in queueRules, or nil if no change of it can lose messages or grant access")
+		"each attribute needs a rule in queueRules, unless the catalog's table marks it as harmless")
 }
 
 func TestEveryActionOfATakeIsClassified(t *testing.T) {
@@ -320,7 +322,7 @@ func TestEveryRuleOfAnAttributeHasAnExample(t *testing.T) {
 		}
 	}
 	for _, setting := range catalog.Settings() {
-		assert.Equal(t, queueRules[setting.Name] != nil, fires["SetQueueAttributes "+setting.API()], setting.Name)
+		assert.Equal(t, !setting.IsHarmless(), fires["SetQueueAttributes "+setting.API()], setting.Name)
 	}
 	for name, rule := range topicRules {
 		assert.Equal(t, rule != nil, fires["SetTopicAttributes "+name], name)

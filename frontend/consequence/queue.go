@@ -18,8 +18,8 @@ const (
 	sizeAttribute      = "MaximumMessageSize"
 )
 
-// queueRules has a row for each of catalog.Settings. A harmless attribute has the rule nil. A rule is called only if
-// the value changes, or if it cannot be compared.
+// queueRules has a row for each of catalog.Settings that is not harmless. A rule is called only if the value changes,
+// or if it cannot be compared.
 var queueRules = map[string]func(*queueChange, context.Context) []Consequence{
 	retentionAttribute: (*queueChange).ofRetention,
 	"RetentionPeriod":  (*queueChange).ofLogPeriod,
@@ -44,18 +44,6 @@ var queueRules = map[string]func(*queueChange, context.Context) []Consequence{
 	"PushKey":              (*queueChange).ofSecret,
 	"SourceKey":            (*queueChange).ofSecret,
 	"WebhookSecret":        (*queueChange).ofSecret,
-
-	// These are fixed when a queue is created.
-	"FifoQueue": nil, "Partitions": nil, "Delivery": nil, "Retention": nil, "Log": nil, "Start": nil, "Replication": nil,
-
-	// These change when or how messages are delivered, but not whether, or to whom.
-	"DelaySeconds": nil, "ReceiveMessageWaitTimeSeconds": nil, "VisibilityTimeout": nil, "RetryDelay": nil,
-	"MaximumRetryDelay": nil, "ReceiveRate": nil, "GroupConcurrency": nil, "FifoThroughputLimit": nil,
-	"KmsDataKeyReusePeriodSeconds": nil, "PushFormat": nil, "PushConcurrency": nil, "PushTimeout": nil,
-	"PushBatchSize": nil, "PushRegion": nil, "SourceRegion": nil, "SourceLook": nil, "WebhookHeaders": nil,
-
-	// These decide which sends are accepted, and a producer gets an error for the others.
-	"ContentBasedDeduplication": nil, "MaximumDelay": nil,
 }
 
 // queueChange is a change of one queue.

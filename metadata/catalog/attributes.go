@@ -8,8 +8,7 @@ import (
 // their values. attributeTable describes each of them in one row. Request validation, queue definition files, help
 // texts, the web console, property tests and the simulator are all driven by the table.
 //
-// To add an attribute, append a field and a row, implement its effect, and test the effect. Then run "make
-// reference", which writes the row into docs/reference/attributes.md.
+// CONTRIBUTING.md has the steps to add an attribute.
 
 // Values of DeduplicationScope and FifoThroughputLimit.
 const (
@@ -172,6 +171,11 @@ type Attribute struct {
 	Help string
 	// ImmutableReason explains why the attribute cannot change after creation. It is "" if the attribute can change.
 	ImmutableReason string
+	// harmless means that no change can erase a message or grant access: the attribute says when or how messages are
+	// delivered, or which sends get an error. Any other attribute that can change has a rule in frontend/consequence.
+	harmless bool
+	// level is the level (package level) from which the attribute can be set, or 0 if the last release has it.
+	level int
 	// secret means that the value is never shown.
 	secret bool
 	// isAction means that setting the attribute triggers a one-time action, such as a seek, and is not a setting.
@@ -200,22 +204,23 @@ var examplePositions = []string{PositionEarliest, PositionLatest, "2026-01-31T12
 // attributeTable describes all attributes, in the order of the fields of Attributes. New rows must be appended at the
 // end, because the index of a row is part of the command and record formats. Comparisons use the same order.
 var attributeTable = withFieldIndexes([]Attribute{
-	{Name: "DelaySeconds", Max: 900, Unit: Seconds},
+	{Name: "DelaySeconds", harmless: true, Max: 900, Unit: Seconds},
 	{Name: "MaximumMessageSize", Min: 1 << 10, Max: 1 << 20, Unit: Bytes, defaultValue: 1 << 20},
 	{Name: attributeNameRetention, Min: 60, Max: 14 * daySeconds, Unit: Seconds, defaultValue: 4 * daySeconds},
-	{Name: "ReceiveMessageWaitTimeSeconds", Max: 20, Unit: Seconds},
-	{Name: "VisibilityTimeout", Max: visibilitySecondsMax, Unit: Seconds, defaultValue: 30},
+	{Name: "ReceiveMessageWaitTimeSeconds", harmless: true, Max: 20, Unit: Seconds},
+	{Name: "VisibilityTimeout", harmless: true, Max: visibilitySecondsMax, Unit: Seconds, defaultValue: 30},
 	{Name: "Policy"},
 	{Name: "RedrivePolicy"},
 	{Name: "RedriveAllowPolicy"},
 	{Name: "SqsManagedSseEnabled", defaultValue: true},
 	{Name: "KmsMasterKeyId", parse: func(text string) (string, bool) { return text, len(text) <= keyIDBytesMax },
 		Examples: []string{"alias/a"}},
-	{Name: "KmsDataKeyReusePeriodSeconds", Min: 60, Max: daySeconds, Unit: Seconds, defaultValue: 300},
+	{Name: "KmsDataKeyReusePeriodSeconds", harmless: true, Min: 60, Max: daySeconds, Unit: Seconds, defaultValue: 300},
 	{Name: attributeNameFifoQueue, Values: []string{"true"}, ImmutableReason: "Modifying queue type is not supported."},
-	{Name: "ContentBasedDeduplication", fifoOnly: true},
+	{Name: "ContentBasedDeduplication", harmless: true, fifoOnly: true},
 	{Name: "DeduplicationScope", fifoOnly: true, Values: []string{ScopeQueue, ScopeMessageGroup}},
-	{Name: "FifoThroughputLimit", fifoOnly: true, Values: []string{ThroughputPerQueue, ThroughputPerGroupID}},
+	{Name: "FifoThroughputLimit", harmless: true, fifoOnly: true,
+		Values: []string{ThroughputPerQueue, ThroughputPerGroupID}},
 
 	// The extensions of SQS begin here.
 	{Name: attributeNamePartitions, Min: 1, Max: PartitionsMax, defaultValue: 1,
@@ -230,12 +235,12 @@ var attributeTable = withFieldIndexes([]Attribute{
 		Help:            "the [delivery guarantee](queues.md#delivery-guarantees)"},
 	{Name: attributeNamePushURL,
 		Help: "[HTTP server](push.md) that gets the messages, if the operator allows it (`--push-allow`)"},
-	{Name: "PushFormat", defaultValue: PushBody, Values: []string{PushBody, PushLambda, PushSQS},
+	{Name: "PushFormat", harmless: true, defaultValue: PushBody, Values: []string{PushBody, PushLambda, PushSQS},
 		Help: "`body`: one message per request; `lambda`: a batch, as AWS Lambda gets it; `sqs`: " +
 			"[a remote queue](push.md#forward-to-a-remote-queue)"},
-	{Name: "PushConcurrency", Min: 1, Max: 1000, defaultValue: 10,
+	{Name: "PushConcurrency", harmless: true, Min: 1, Max: 1000, defaultValue: 10,
 		Help: "maximum number of concurrent pushes. Lambda's emulator needs 1"},
-	{Name: "PushTimeout", Min: 1, Max: visibilitySecondsMax, Unit: Seconds,
+	{Name: "PushTimeout", harmless: true, Min: 1, Max: visibilitySecondsMax, Unit: Seconds,
 		Help: "how long a push waits for its response, at least 5 s less than `VisibilityTimeout`. Not set: at " +
 			"most 30 s"},
 	{Name: "PushSecret", secret: true,
@@ -260,16 +265,16 @@ var attributeTable = withFieldIndexes([]Attribute{
 	{Name: "Paused", needsLeader: true,
 		Help: "[stops deliveries](queues.md#limit-the-rate-of-consumers) but still accepts sends, like `chasqui queue " +
 			"pause`"},
-	{Name: "RetryDelay", Max: visibilitySecondsMax, Unit: Seconds, needsLeader: true,
+	{Name: "RetryDelay", harmless: true, Max: visibilitySecondsMax, Unit: Seconds, needsLeader: true,
 		Help: "delay before a failed message is delivered again. It doubles with each failure"},
-	{Name: "MaximumRetryDelay", Min: 1, Max: visibilitySecondsMax, Unit: Seconds, defaultValue: 3600, needsLeader: true,
-		Help: "upper limit of the retry delay"},
-	{Name: "ReceiveRate", parse: parseReceiveRate, Form: rateForm, Examples: []string{"14/s", "100/m", "3/h"},
-		needsLeader: true, needsOnePartition: true,
+	{Name: "MaximumRetryDelay", harmless: true, Min: 1, Max: visibilitySecondsMax, Unit: Seconds, defaultValue: 3600,
+		needsLeader: true, Help: "upper limit of the retry delay"},
+	{Name: "ReceiveRate", harmless: true, needsLeader: true, needsOnePartition: true,
+		parse: parseReceiveRate, Form: rateForm, Examples: []string{"14/s", "100/m", "3/h"},
 		Help: "maximum delivery rate across all consumers. Needs one partition. Not set: no limit"},
-	{Name: "GroupConcurrency", Max: 120_000, needsLeader: true, needsOnePartition: true,
+	{Name: "GroupConcurrency", harmless: true, Max: 120_000, needsLeader: true, needsOnePartition: true,
 		Help: "maximum number of messages in flight per message group. Needs one partition. 0: no limit"},
-	{Name: "MaximumDelay", Max: 3653 * daySeconds, Unit: Seconds, needsLeader: true,
+	{Name: "MaximumDelay", harmless: true, Max: 3653 * daySeconds, Unit: Seconds, needsLeader: true,
 		Help: "the [longest delay](schedules.md) that a producer may give a message. 0: 15 minutes"},
 	{Name: attributeNameSourceURL,
 		Help: "[remote queue](moving.md) whose messages are imported, if the operator allows its address (`--push-allow`)"},
@@ -282,16 +287,18 @@ var attributeTable = withFieldIndexes([]Attribute{
 	{Name: "WebhookFormat", defaultValue: WebhookBody,
 		Values: []string{WebhookBody, WebhookS3, WebhookStandard, WebhookGitHub, WebhookStripe},
 		Help:   "the [format of webhooks](webhooks.md#formats), and how they are signed"},
-	{Name: "WebhookHeaders", parse: parseHeaders, Form: headersForm, Examples: []string{"X-GitHub-Event", "A,B-2"},
-		Help: "headers that become message attributes, up to seven"},
-	{Name: "SourceRegion", parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
+	{Name: "WebhookHeaders", harmless: true, parse: parseHeaders, Form: headersForm,
+		Examples: []string{"X-GitHub-Event", "A,B-2"},
+		Help:     "headers that become message attributes, up to seven"},
+	{Name: "SourceRegion", harmless: true, parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
 		Help: "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
-	{Name: "PushRegion", parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
+	{Name: "PushRegion", harmless: true, parse: parseRegion, Form: regionForm, Examples: []string{"eu-central-1"},
 		Help: "region of the queue at `PushUrl`. Not set: the region in the URL's host, or us-east-1"},
-	{Name: "SourceLook", isAction: true, Min: 1, Max: math.MaxInt, Form: "It must be a Unix time in seconds.",
+	{Name: "SourceLook", harmless: true, isAction: true, Min: 1, Max: math.MaxInt,
+		Form: "It must be a Unix time in seconds.",
 		Help: "`chasqui move end` sets it to the current time. This pauses markers, so that the source can " +
 			"become empty"},
-	{Name: attributeNamePushBatchSize, Min: 1, Max: pushBatchMax,
+	{Name: attributeNamePushBatchSize, harmless: true, Min: 1, Max: pushBatchMax,
 		Form: "It must be a number of messages from 1 to 10.",
 		Help: "maximum number of messages in one push, like the `BatchSize` of a Lambda event source mapping. Not " +
 			"set: 10. The format `body` allows only 1"},

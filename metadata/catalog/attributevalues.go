@@ -82,6 +82,9 @@ func (attr *Attribute) IsExtension() bool { return attr.Help != "" }
 // one-time action.
 func (attr *Attribute) IsReadable() bool { return !attr.secret && !attr.isAction }
 
+// IsHarmless reports whether no change of the attribute can erase a message or grant access.
+func (attr *Attribute) IsHarmless() bool { return attr.harmless || attr.ImmutableReason != "" }
+
 // Secret returns a pointer to the attribute's field in a, or nil if the attribute is not a secret.
 func (attr *Attribute) Secret(a *Attributes) *string {
 	if !attr.secret {

@@ -175,23 +175,21 @@ const (
 
 // Level returns the lowest feature level (the protocol version on which all hosts agree) at which every host can read
 // the command, or 0 if every level at which this binary serves will do. The command must not be proposed while the
-// catalog has a lower level. A new kind, field or queue attribute needs a case here until its level is released.
+// catalog has a lower level. A new field of a command needs a case here until its level is released.
 func (c *Command) Level() int {
-	level, _ := c.Patch.Level()
-	return level
+	ofAttributes, _ := c.Patch.Level()
+	return max(kinds[c.Kind].level, ofAttributes)
 }
 
 // Queue returns the account and the name of the queue that the command is about. ok is false if the command is not
 // about a queue.
 func (c *Command) Queue() (account, name string, ok bool) {
-	switch c.Kind {
-	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue, KindImportQueue,
-		KindFinishImport, KindNoteRemoval:
-		return c.Account, c.Name, true
-	case KindBeginMigration, KindGrowQueue:
-		return c.Migration.Account, c.Migration.Name, true
+	queueOf := kinds[c.Kind].queue
+	if queueOf == nil {
+		return "", "", false
 	}
-	return "", "", false
+	account, name = queueOf(c)
+	return account, name, true
 }
 
 // Encode returns the command's bytes. The command must be valid.

@@ -7,11 +7,31 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// This file is the dispatch table of the catalog. For each Kind of command it has the functions that encode, validate
-// and execute the command. command.go describes the kinds.
+// This file is the table of all kinds of commands. For each Kind it says who may propose the command, and how it is
+// encoded, validated and executed. A new kind needs a constant in command.go and a row here.
 
-// kindHandlers has the functions for one Kind of command.
-type kindHandlers struct {
+// Proposer says who may propose a kind of command.
+type Proposer uint8
+
+const (
+	// ByService is for the commands that only the metadata hosts themselves propose.
+	ByService Proposer = iota
+	// ByOperator is for the commands that operators may send.
+	ByOperator
+	// ByFrontend is for the commands that frontends may send for their clients, and operators too.
+	ByFrontend
+)
+
+// Proposer returns who may propose commands of this kind. metadata.ChangeMethod restricts some of them further.
+func (k Kind) Proposer() Proposer { return kinds[k].proposer }
+
+// kindSpec is one row of the table.
+type kindSpec struct {
+	proposer Proposer
+	// level is the level (package level) from which the kind may be proposed, or 0 if the last release has it.
+	level int
+	// queue returns the queue that the command is about, and so selects its shard. It is nil for the other commands.
+	queue func(c *Command) (account, name string)
 	// field encodes or decodes the one field of the command that is specific to the kind. In the encoding, it comes after
 	// the fields that all kinds share. The function is nil if the kind has no such field.
 	field func(f *msgpack.Fields, c *Command)
@@ -22,12 +42,27 @@ type kindHandlers struct {
 	apply func(s *Catalog, c *Command) *Result
 }
 
-var kinds = map[Kind]kindHandlers{
-	KindCreateQueue:   {validate: (*Command).validateQueue, apply: (*Catalog).createQueue},
-	KindSetAttributes: {validate: (*Command).validateQueue, apply: (*Catalog).setAttributes},
-	KindDeleteQueue:   {validate: (*Command).validateQueue, apply: (*Catalog).deleteQueue},
-	KindMarkPurged:    {validate: (*Command).validateQueue, apply: (*Catalog).markPurged},
-	KindRestoreQueue:  {validate: (*Command).validateQueue, apply: (*Catalog).restoreQueue},
+var kinds = map[Kind]kindSpec{
+	KindCreateQueue: {
+		proposer: ByFrontend, queue: namedQueue,
+		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
+	},
+	KindSetAttributes: {
+		proposer: ByFrontend, queue: namedQueue,
+		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
+	},
+	KindDeleteQueue: {
+		proposer: ByFrontend, queue: namedQueue,
+		validate: (*Command).validateQueue, apply: (*Catalog).deleteQueue,
+	},
+	KindMarkPurged: {
+		proposer: ByFrontend, queue: namedQueue,
+		validate: (*Command).validateQueue, apply: (*Catalog).markPurged,
+	},
+	KindRestoreQueue: {
+		proposer: ByFrontend, queue: namedQueue,
+		validate: (*Command).validateQueue, apply: (*Catalog).restoreQueue,
+	},
 	KindRegisterHost: {
 		validate: func(c *Command) error { return c.Host.validate() },
 		apply:    func(s *Catalog, c *Command) *Result { return s.registerHost(c.Host) },
@@ -60,24 +95,34 @@ var kinds = map[Kind]kindHandlers{
 		apply: func(s *Catalog, c *Command) *Result { return s.noteProcesses(c.Processes) },
 	},
 	KindSetIdentity: {
+		proposer: ByOperator,
 		field:    identityField,
 		validate: func(c *Command) error { return c.Identity.validate() },
 		apply:    (*Catalog).setIdentity,
 	},
 	KindDeleteIdentity: {
+		proposer: ByOperator,
 		field:    identityField,
 		validate: func(c *Command) error { return c.Identity.IdentityID.validate() },
 		apply:    func(s *Catalog, c *Command) *Result { return s.deleteIdentity(c.Identity.IdentityID) },
 	},
 	KindSetDataKey: {
+		proposer: ByFrontend,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.DataKey) },
 		validate: func(c *Command) error { return c.DataKey.validate() },
 		apply:    (*Catalog).setDataKey,
 	},
-	KindInviteHost: {field: hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys},
-	KindJoinHost:   {field: hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys},
-	KindRevokeHost: {field: hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys},
+	KindInviteHost: {
+		proposer: ByOperator,
+		field:    hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys,
+	},
+	KindJoinHost: {field: hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys},
+	KindRevokeHost: {
+		proposer: ByOperator,
+		field:    hostKeysField, validate: (*Command).validateHostKeys, apply: (*Catalog).changeHostKeys,
+	},
 	KindSetVIPs: {
+		proposer: ByOperator,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.VIPs) },
 		validate: func(c *Command) error { return c.VIPs.validate() },
 		apply:    (*Catalog).setVIPs,
@@ -85,14 +130,17 @@ var kinds = map[Kind]kindHandlers{
 	KindBeginChange: {field: changeField, validate: validateChange, apply: changeSlot},
 	KindSettleSlot:  {field: changeField, validate: validateChange, apply: changeSlot},
 	KindSetHostState: {
-		field: func(f *msgpack.Fields, c *Command) { f.Record(&c.HostState) },
-		apply: func(s *Catalog, c *Command) *Result { return s.setHostState(c.HostState.HostID, c.HostState.State) },
+		proposer: ByOperator,
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.HostState) },
+		apply:    func(s *Catalog, c *Command) *Result { return s.setHostState(c.HostState.HostID, c.HostState.State) },
 	},
 	KindBeginMigration: {
+		proposer: ByOperator, queue: migratingQueue,
 		field: migrationField, validate: validateMigration,
 		apply: func(s *Catalog, c *Command) *Result { return s.beginMigration(&c.Migration) },
 	},
 	KindGrowQueue: {
+		proposer: ByOperator, queue: migratingQueue,
 		field: migrationField, validate: validateMigration,
 		apply: func(s *Catalog, c *Command) *Result { return s.growQueue(&c.Migration) },
 	},
@@ -106,10 +154,12 @@ var kinds = map[Kind]kindHandlers{
 		apply:    func(s *Catalog, c *Command) *Result { return s.registerCell(&c.Cell) },
 	},
 	KindChangeCell: {
-		field: func(f *msgpack.Fields, c *Command) { f.Record(&c.CellChange) },
-		apply: func(s *Catalog, c *Command) *Result { return s.changeCell(&c.CellChange) },
+		proposer: ByOperator,
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.CellChange) },
+		apply:    func(s *Catalog, c *Command) *Result { return s.changeCell(&c.CellChange) },
 	},
 	KindNoteBackup: {
+		proposer: ByOperator,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Note) },
 		validate: func(c *Command) error { return c.Note.validate() },
 		apply:    func(s *Catalog, c *Command) *Result { return s.noteBackup(&c.Note) },
@@ -117,10 +167,12 @@ var kinds = map[Kind]kindHandlers{
 	// An import restores a queue from a backup. It begins like a creation, and KindFinishImport ends it like a change of
 	// attributes. createQueue and setAttributes tell the cases apart by the command's kind.
 	KindImportQueue: {
+		proposer: ByOperator, queue: namedQueue,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Imported) },
 		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
 	},
 	KindNoteRemoval: {
+		proposer: ByFrontend, queue: namedQueue,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Removal) },
 		validate: (*Command).validateQueue, apply: (*Catalog).noteRemoval,
 	},
@@ -129,10 +181,12 @@ var kinds = map[Kind]kindHandlers{
 		validate: (*Command).validateTimeJump, apply: (*Catalog).extendRestoreWindows,
 	},
 	KindNoteKeyUses: {
+		proposer: ByFrontend,
 		field:    func(f *msgpack.Fields, c *Command) { f.Records(&c.KeyUses, NotedUsesMax) },
 		validate: (*Command).validateKeyUses, apply: (*Catalog).noteKeyUses,
 	},
 	KindFinishImport: {
+		proposer: ByOperator, queue: namedQueue,
 		field:    noField,
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
 	},
@@ -145,6 +199,9 @@ func noField(f *msgpack.Fields, _ *Command) {
 		f.Fail(errors.New("command has a field where its kind has none"))
 	}
 }
+
+func namedQueue(c *Command) (account, name string)     { return c.Account, c.Name }
+func migratingQueue(c *Command) (account, name string) { return c.Migration.Account, c.Migration.Name }
 
 func identityField(f *msgpack.Fields, c *Command)  { f.Record(&c.Identity) }
 func hostKeysField(f *msgpack.Fields, c *Command)  { f.Records(&c.HostKeys, HostKeysMax) }

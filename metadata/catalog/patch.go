@@ -26,7 +26,12 @@ func (p *Patch) has(name string) bool { return slices.Contains(p.Given, name) }
 // Level returns the level that the patch needs, and the attribute that needs it, or 0 and "". The value does not
 // matter: a host that does not know an attribute cannot decode the command, and would miss all its changes.
 func (p *Patch) Level() (level int, name string) {
-	return 0, ""
+	for _, given := range p.Given {
+		if attr := attributeNamed(given); attr != nil && attr.level > level {
+			level, name = attr.level, attr.Name
+		}
+	}
+	return level, name
 }
 
 // Validate returns an error if the patch names an unknown attribute, or a value is too large for a command.

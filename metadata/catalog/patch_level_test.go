@@ -19,3 +19,12 @@ func TestAPatchWithAnUnreleasedAttributeNeedsANewLevel(t *testing.T) {
 		isReleased = isReleased && name != lastReleasedAttribute
 	}
 }
+
+// The last release cannot decode a later kind of command.
+func TestAnUnreleasedKindNeedsANewLevel(t *testing.T) {
+	const lastReleasedKind = KindNoteKeyUses
+	for kind := range kinds {
+		command := Command{Kind: kind}
+		require.Equal(t, kind <= lastReleasedKind, command.Level() <= level.Supported().Oldest, "kind %d", kind)
+	}
+}

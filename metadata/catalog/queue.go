@@ -83,6 +83,12 @@ type Queue struct {
 	SequenceBases []uint64
 }
 
+// queueTags has the fields that follow the positional values of a record.
+var queueTags = msgpack.Tags[Queue]{
+	1: msgpack.Tag(func(q *Queue) *int64 { return &q.DedupScopeFromMs }, (*msgpack.Fields).Int64).
+		ShownFrom(feature.ScopeChanges),
+}
+
 // IsLog reports whether the queue is a log.
 func (q *Queue) IsLog() bool { return q.LogID != 0 && q.LogID == q.ID }
 
@@ -97,13 +103,12 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	hasPlacement := q.PlacementVersion != 0 || q.AsOf != 0 || len(q.Grown) > 0
 	imported := q.ImportedMs != 0 || q.Restoring || q.SuspendedURLs != ExternalURLs{}
 	withBases := len(q.SequenceBases) > 0
-	withScopeChange := q.DedupScopeFromMs != 0 && f.ReaderKnows(feature.ScopeChanges)
 	optional := f.Begin(13,
 		true,                                     // RestoreMs
 		q.LogID != 0,                             // LogID
 		hasPlacement, hasPlacement, hasPlacement, // PlacementVersion, AsOf, Grown
 		imported, imported, imported, imported, // ImportedMs, Restoring, ImportDurationMs, SuspendedURLs
-		withBases, withScopeChange)
+		withBases, f.HasTagged(queueTags, q))
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
 	f.String(&q.Name, NameBytesMax)
@@ -140,7 +145,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 		f.List(&q.SequenceBases, PartitionsMax, (*msgpack.Fields).Uint64)
 	}
 	if optional > 10 {
-		f.Int64(&q.DedupScopeFromMs)
+		f.Tagged(queueTags, q)
 	}
 }
 

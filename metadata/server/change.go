@@ -64,23 +64,24 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 // prepare completes and checks a client's command. If it returns a response or an error, the command must not be
 // proposed.
 func (cs *catalogService) prepare(ctx context.Context, command *catalog.Command) (response []byte, err error) {
-	switch command.Kind {
+	if command.Kind.Proposer() == catalog.ByService {
+		return nil, badRequest(fmt.Errorf("clients cannot propose commands of kind %d", command.Kind))
+	}
+
 	// A cooldown is the wait before a deleted queue's name can be reused, or before a queue can be purged again. Its
 	// length comes from this host's configuration, and not from the client. It is 0 for commands without a cooldown.
+	command.CooldownMs = 0
+	switch command.Kind {
 	case catalog.KindCreateQueue:
 		command.CooldownMs = cs.cfg.DeleteCooldown.Milliseconds()
 	case catalog.KindMarkPurged:
 		command.CooldownMs = cs.cfg.PurgeCooldown.Milliseconds()
 	case catalog.KindDeleteQueue:
-		command.CooldownMs = 0
 		// The restore window is the time for which the deletion can be undone. The configuration limits it.
 		command.Deletion.RestoreMs = min(command.Deletion.RestoreMs, cs.cfg.RestoreWindow.Milliseconds())
 	case catalog.KindSetIdentity:
 		// Access keys expire by the real time. If a test has advanced the catalog's time, they must not be deleted early.
 		command.CooldownMs = cs.host.QueueTimeAhead().Milliseconds()
-	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetVIPs,
-		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport, catalog.KindNoteRemoval:
-		command.CooldownMs = 0
 
 	// These commands depend on facts outside this catalog.
 	case catalog.KindDeleteIdentity:
@@ -95,11 +96,6 @@ func (cs *catalogService) prepare(ctx context.Context, command *catalog.Command)
 		if rejection := cs.server.completeHostKeys(ctx, command); rejection != "" {
 			return msgpack.Encode(&catalog.Result{Code: catalog.InUse, Detail: rejection}), nil
 		}
-
-	case catalog.KindSetHostState, catalog.KindBeginMigration, catalog.KindChangeCell, catalog.KindNoteKeyUses:
-		// These commands need no preparation.
-	default:
-		return nil, badRequest(fmt.Errorf("clients cannot propose commands of kind %d", command.Kind))
 	}
 	return nil, nil
 }
