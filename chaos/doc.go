@@ -1,9 +1,9 @@
 // Package chaos holds the tests that run chasqui as its users do: real processes of the built binary, real TCP, real
 // disks, the AWS SDK as the client, and SIGKILL as the fault.
 //
-// The package procs starts and kills clusters, and load measures them. The tests here account for every message:
-// each acknowledged message must be delivered, and FIFO groups must be delivered in order and once. The chaos suite
-// ("make chaos") is package suite. It has its own clients, and injects network faults with package proxy:
+// The package procs starts and kills clusters, and load measures them. The workloads here record a history
+// (history_test.go), which linearizability.Judge checks. The chaos suite ("make chaos") is package suite. It has its
+// own clients, and injects network faults with package proxy:
 //
 //   - Every connection passes a proxy, which cuts, delays or resets it. The product is not modified for this.
 //   - A fault counts only if it had an effect, for example if a network partition held back bytes, or if a process

@@ -1,12 +1,12 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -135,44 +135,42 @@ func untilBackups(t *testing.T, folder string, more int) {
 	eventually(t, "backups run by themselves", func() bool { return count() >= before+more })
 }
 
-// backlogs is the ledger of a queue of each replication mode, which no consumer reads before the end.
+// backlogs has a queue of each replication mode, which no consumer reads before the end.
 type backlogs struct {
+	*history
 	t      *testing.T
 	client *sqs.Client
 	urls   []*string
-	sent   []string // to each queue
 }
 
 func newBacklogs(t *testing.T, client *sqs.Client) *backlogs {
-	b := &backlogs{t: t, client: client}
-	for _, mode := range []string{"leader", "leaderless", "asynchronous"} {
+	b := &backlogs{history: newHistory(), t: t, client: client}
+	b.leaderless = []string{"leaderless", "asynchronous"}
+	for _, mode := range append([]string{"leader"}, b.leaderless...) {
 		b.urls = append(b.urls, createQueue(t, client, mode, map[string]string{"ChasquiReplication": mode}))
 	}
 	return b
 }
 
 func (b *backlogs) send(phase string) {
+	client := b.record(b.client)
 	for i := range 100 {
-		body := fmt.Sprint(phase, i)
-		b.sent = append(b.sent, body)
 		for _, url := range b.urls {
-			_, err := b.client.SendMessage(b.t.Context(), &sqs.SendMessageInput{QueueUrl: url, MessageBody: &body})
+			message := &sqs.SendMessageInput{QueueUrl: url, MessageBody: new(fmt.Sprint(*url, phase, i))}
+			_, err := client.SendMessage(b.t.Context(), message)
 			require.NoError(b.t, err)
 		}
 	}
 }
 
 func (b *backlogs) requireAll() {
+	consuming, stop := context.WithCancel(b.t.Context())
+	var consumers sync.WaitGroup
 	for _, url := range b.urls {
-		got := map[string]bool{}
-		for idle := 0; len(got) < len(b.sent) && idle < idleReceives; idle++ {
-			out, err := b.client.ReceiveMessage(b.t.Context(), &sqs.ReceiveMessageInput{QueueUrl: url,
-				MaxNumberOfMessages: 10, WaitTimeSeconds: 20, VisibilityTimeout: 3600})
-			require.NoError(b.t, err)
-			for _, message := range out.Messages {
-				got[*message.Body], idle = true, 0
-			}
-		}
-		require.ElementsMatch(b.t, b.sent, slices.Collect(maps.Keys(got)), *url)
+		consumers.Go(func() { b.consume(b.t, consuming, b.client, url, hiddenFor) })
 	}
+	b.awaitDeletes()
+	stop()
+	consumers.Wait()
+	b.requireCorrect(b.t)
 }

@@ -93,5 +93,5 @@ func TestHostsComeAndGo(t *testing.T) {
 	awaitReplicas(t, c, "backend-2:4 backend-3:4 backend-5:4")
 
 	clients.finish(t)
-	require.Greater(t, len(clients.sent), 1000, "the test has tested something")
+	require.Greater(t, clients.count(), 1000, "the test has tested something")
 }

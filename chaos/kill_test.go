@@ -123,15 +123,12 @@ func (w *workload) killAllBackends(t testing.TB, c *procs.Cluster) time.Duration
 
 // compareSeries compares what the hosts show of the FIFO queue with what clients know. Bills have the same numbers, so
 // neither a failover nor a death of all hosts may reset or double them. At the end of each producer one message may
-// have been stored without an answer, and consumers may not have received it yet.
+// have been stored without a response.
 func (w *workload) compareSeries(t *testing.T, c *procs.Cluster) {
 	t.Helper()
-	counted, received := sentTo(t, c, "groups.fifo"), 0
-	for _, numbers := range w.groups {
-		received += len(numbers)
-	}
-	require.GreaterOrEqual(t, counted, received)
-	require.LessOrEqual(t, counted, received+fifoGroups)
+	counted, acknowledged := sentTo(t, c, "groups.fifo"), w.sent(w.fifo)
+	require.GreaterOrEqual(t, counted, acknowledged)
+	require.LessOrEqual(t, counted, acknowledged+fifoGroups)
 }
 
 // sentTo returns how many messages the hosts have counted that came to a queue.

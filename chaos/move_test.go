@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strconv"
 	"sync"
@@ -9,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/stretchr/testify/require"
@@ -85,7 +85,13 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 			}
 		})
 	}
-	w := &workload{received: map[string]int{}}
+	var mu sync.Mutex // guards bodies, there, latest and gap
+	locked := func(f func()) {
+		mu.Lock()
+		defer mu.Unlock()
+		f()
+	}
+	bodies := map[string]bool{}
 	var at atomic.Pointer[usedQueue]
 	at.Store(&from)
 	there := map[string]bool{} // messages that consumers have got before they changed
@@ -95,7 +101,7 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 	for range consumers {
 		working.Go(func() {
 			for consuming.Err() == nil {
-				q, requested := at.Load(), time.Now()
+				q := at.Load()
 				// A long poll at the queue that the consumers leave would count as a gap.
 				out, err := q.client.ReceiveMessage(consuming, &sqs.ReceiveMessageInput{QueueUrl: q.url,
 					MaxNumberOfMessages: batchMax})
@@ -103,25 +109,25 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 					time.Sleep(sendPause)
 					continue
 				}
-				w.note(func() {
+				locked(func() {
 					for _, m := range out.Messages {
-						w.received[*m.Body]++
+						bodies[*m.Body] = true
 						if q == &from {
 							there[*m.MessageId] = true
 						}
 					}
 					latest, gap = time.Now(), max(gap, time.Since(latest))
 				})
-				w.delete(consuming, q.client, q.url, out.Messages, requested)
+				deleteAll(consuming, q.client, q.url, out.Messages)
 			}
 		})
 	}
 	received := func() (count int) {
-		w.note(func() { count = len(w.received) })
+		locked(func() { count = len(bodies) })
 		return count
 	}
 	eventually(t, "the first messages come", func() bool { return received() > between/4 })
-	w.note(func() { gap = 0 })
+	locked(func() { gap = 0 })
 	linked := to
 	if link["ChasquiPushUrl"] != "" {
 		linked = from
@@ -131,7 +137,7 @@ func moveConsumers(t *testing.T, from, to usedQueue, killed *procs.Cluster, link
 	require.NoError(t, err)
 	at.Store(&to)
 	eventually(t, "messages come from the other queue", func() bool { return received() > between/2 })
-	w.note(func() { t.Logf("at the change, consumers got no message for %v", gap.Round(time.Millisecond)) })
+	locked(func() { t.Logf("at the change, consumers got no message for %v", gap.Round(time.Millisecond)) })
 
 	began := time.Now()
 	for n := range wanted {
@@ -178,39 +184,33 @@ func TestAMoveKeepsTheOrder(t *testing.T) {
 	const groups, each = 40, 100
 	old, c := startCluster(t), startCluster(t, "--push-allow=127.0.0.1/32")
 	source := createQueue(t, newClient(old.Endpoint), "orders.fifo", map[string]string{"FifoQueue": "true"})
-	w := &workload{endpoint: c.Endpoint, groups: map[string][]int{}, fifo: createQueue(t, newClient(c.Endpoint),
-		"orders.fifo", map[string]string{"FifoQueue": "true", "VisibilityTimeout": "10", "ChasquiSourceUrl": *source,
-			"ChasquiSourceKey": "any:any"})}
+	target := createQueue(t, newClient(c.Endpoint), "orders.fifo",
+		map[string]string{"FifoQueue": "true", "ChasquiSourceUrl": *source, "ChasquiSourceKey": "any:any"})
+	h := newHistory() // the two queues have one name, and so count as one
+	h.spansClusters = true
+	var producers, consumers sync.WaitGroup
+	t.Cleanup(consumers.Wait)
 	consuming, stop := context.WithCancel(t.Context())
 	defer stop()
 	for range 3 {
-		w.consumers.Go(func() { w.receiveFIFO(consuming) })
+		consumers.Go(func() { h.consume(t, consuming, newClient(c.Endpoint), target, visibilityTimeout) })
 	}
 	for g := range groups {
-		w.producers.Go(func() {
+		producers.Go(func() {
 			group := "group-" + strconv.Itoa(g)
-			client, to := newClient(old.Endpoint), source
-			for n := 0; n < each && t.Context().Err() == nil; {
+			client, to := h.record(newClient(old.Endpoint)), source
+			for n, attempt := 0, 0; n < each && t.Context().Err() == nil; attempt++ {
 				if n == each/4+g { // each producer changes at another time
-					client, to = newClient(c.Endpoint), w.fifo
+					client, to = h.record(newClient(c.Endpoint)), target
 				}
-				number := strconv.Itoa(n)
 				if _, err := client.SendMessage(t.Context(), &sqs.SendMessageInput{
-					QueueUrl: to, MessageBody: aws.String(group + " " + number), MessageGroupId: &group,
-					MessageDeduplicationId: aws.String(group + "-" + number),
+					QueueUrl: to, MessageBody: new(fmt.Sprint(group, " ", attempt)), MessageGroupId: &group,
+					MessageDeduplicationId: new(fmt.Sprint(group, "-", n)),
 				}); err == nil {
 					n++
 				}
 			}
 		})
-	}
-	received := func() (all int) {
-		w.note(func() {
-			for _, numbers := range w.groups {
-				all += len(numbers)
-			}
-		})
-		return all
 	}
 	for i, pick := range []func(*procs.Status) string{
 		func(*procs.Status) string { return "frontend-1" }, leadingBackend,
@@ -218,23 +218,18 @@ func TestAMoveKeepsTheOrder(t *testing.T) {
 	} {
 		eventually(t, "the cluster is whole before a kill", func() bool {
 			status, err := c.Status(t.Context())
-			if err != nil || !status.Healthy || received() < (i+1)*groups*each/5 {
+			if err != nil || !status.Healthy || h.finished() < (i+1)*groups*each/5 {
 				return false
 			}
 			return c.Kill(pick(status)) == nil
 		})
 	}
-	w.producers.Wait()
-	eventually(t, "all has come", func() bool { return received() >= groups*each })
+	producers.Wait()
+	h.awaitDeletes()
 	stop()
-	w.consumers.Wait()
-	require.Empty(t, w.broken)
-	for group, numbers := range w.groups {
-		require.Len(t, numbers, each, group)
-		for i, n := range numbers {
-			require.Equal(t, i, n, "%s: message %d came at place %d", group, n, i)
-		}
-	}
+	consumers.Wait()
+	h.requireCorrect(t)
+	require.Equal(t, groups*each, h.finished())
 }
 
 // batchMax is the most messages of one request.
