@@ -77,13 +77,13 @@ func Write(source, out string, recorded map[string][]Block) error {
 		links[i].count(c.changed(s.Name, first), s.Name, first)
 	}
 	for i, s := range Situations {
-		p := &pages{name: s.Name, cards: map[*function]*card{}}
+		p := &deck{situation: s.Name, cards: map[*function]*card{}}
 		if i > 0 {
-			p.without = first
+			p.baseline = first
 		}
 		p.fill(parts[i])
 		text, marks, err := c.linked(s.Text)
-		if at := slices.IndexFunc(marks, func(f *function) bool { return !p.shows(f) }); at >= 0 {
+		if at := slices.IndexFunc(marks, func(f *function) bool { return !p.isInMainColumn(f) }); at >= 0 {
 			err = fmt.Errorf("its page does not show %s", marks[at].Name)
 		}
 		if err != nil {

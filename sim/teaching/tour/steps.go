@@ -72,7 +72,7 @@ func (c *code) linked(text string) (template.HTML, []*function, error) {
 			return "", nil, err
 		}
 		marks = append(marks, f)
-		text = strings.Replace(text, named[0], fmt.Sprintf("[`%s`](#%s)", named[1], id(f)), 1)
+		text = strings.Replace(text, named[0], fmt.Sprintf("[`%s`](#%s)", named[1], f.anchor()), 1)
 	}
 	text = otherLink.ReplaceAllString(text, "$1")
 	var html bytes.Buffer

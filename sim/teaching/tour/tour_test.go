@@ -99,7 +99,7 @@ func TestWhatDidNotRunIsFolded(t *testing.T) {
 	called := &function{Name: "server.c", File: "backend/server/c.go", Text: []string{"func c(string) {}"}}
 	called.seen = map[string]*view{"send": {lines: []ran{because}}}
 	f.seen["send"] = &view{lines: f.lines(blocks), calls: []call{{7, called}, {12, called}}}
-	p := &pages{name: "send", cards: map[*function]*card{}}
+	p := &deck{situation: "send", cards: map[*function]*card{}}
 	var shown []string
 	var show func(rows []row, fold string)
 	show = func(rows []row, fold string) {
@@ -124,7 +124,7 @@ func TestWhatDidNotRunIsFolded(t *testing.T) {
 		"\t… 2 lines", "| \tlog()", "| \treturn nil",
 		"}",
 	}, shown)
-	require.Equal(t, []*function{called, called}, p.open, "a call opens what it calls")
+	require.Equal(t, []*function{called, called}, p.buttons, "a call opens what it calls")
 	require.Len(t, p.asides(), 1)
 	require.Contains(t, p.link(called, "c"), "<button", "a later call opens it too")
 }
@@ -145,7 +145,7 @@ func TestTheTrailOfLinksHasNoGap(t *testing.T) {
 		{Number: "2", Role: "backend", functions: []*function{other}},
 		{Number: "3", Role: "frontend", functions: []*function{back}},
 	}
-	(&pages{name: "send", cards: map[*function]*card{}}).fill(parts)
+	(&deck{situation: "send", cards: map[*function]*card{}}).fill(parts)
 	goesOn := func(c *card) string { return string(c.Rows[len(c.Rows)-1].Code) }
 	require.Equal(t, "}", goesOn(parts[0].Cards[0]), "the code has a link")
 	require.Equal(t, `<i>continues in</i> <a href="#backend/server-c">c</a>`, goesOn(parts[0].Cards[1]))
