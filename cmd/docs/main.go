@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"chasqui/sim/teaching/experiments"
 	"chasqui/sim/teaching/lessons"
 )
 
@@ -52,7 +53,7 @@ func run(out string) error {
 		return err
 	}
 	source := os.DirFS(".")
-	scenarios, err := linkableScenarios(source)
+	scenarios, err := experiments.Scenarios(source)
 	if err != nil {
 		return err
 	}

@@ -11,25 +11,13 @@ import (
 
 	"github.com/yuin/goldmark/ast"
 
-	"chasqui/sim/teaching/choices"
 	"chasqui/sim/teaching/lessons"
 	"chasqui/sim/teaching/playlink"
-	"chasqui/sim/teaching/review"
 )
 
 // This file has what a document can do on the site, and not on a code forge.
 
 var drawings = regexp.MustCompile(`<img src="(?:\.\./)*([^"]*\.svg)"[^>]*>`)
-
-// linkableScenarios returns the texts that a document can open in the playground, by their names.
-func linkableScenarios(source fs.FS) (map[string]string, error) {
-	scenarios, err := review.Scenarios(source)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(scenarios, choices.Scenarios())
-	return scenarios, nil
-}
 
 // leadIntoPlayground changes a link whose title names a scenario, so that it opens that scenario. It returns false for
 // any other link, and if the site has no playground. Then the link keeps its destination, as on a code forge.

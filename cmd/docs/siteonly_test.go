@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/sim/scenario"
+	"chasqui/sim/teaching/experiments"
 )
 
 func TestALinkWithAScenarioLeadsIntoThePlaygroundIfTheSiteHasOne(t *testing.T) {
@@ -36,10 +37,10 @@ func TestALinkWithAScenarioLeadsIntoThePlaygroundIfTheSiteHasOne(t *testing.T) {
 	}
 }
 
-// The packages review and choices test that the scenario with each name is the one that they measure.
+// Package experiments tests that the scenario with each name is the one that it measures.
 func TestEachLinkIntoThePlaygroundHasTheScenarioThatItNames(t *testing.T) {
 	source := os.DirFS("../..")
-	scenarios, err := linkableScenarios(source)
+	scenarios, err := experiments.Scenarios(source)
 	require.NoError(t, err)
 	s := site{source: source, out: t.TempDir(), pages: map[string]bool{}, menu: []entry{playground}, scenarios: scenarios}
 	require.NoError(t, s.write(manualIndex))

@@ -3,7 +3,7 @@
 // A code forge has no playground. So in Markdown such a link leads to the section that says how to build it, and the
 // link's title names the scenario:
 //
-//	[Run it](simulator.md#break-a-cluster-in-a-browser "playground: review leader-dies")
+//	[Run it](simulator.md#break-a-cluster-in-a-browser "playground: leader-dies")
 //
 // On the site, cmd/docs replaces the destination with the Address of that scenario.
 package playlink

@@ -1,15 +1,14 @@
-package choices
+package experiments
 
 import "time"
 
 // distance checks the formula in docs/sizing.md: a send takes its local time, plus one round trip for each step that
 // leaves a data center, plus a wait of at most a quarter of a round trip. The simulated clients open a new connection
 // for one request in a hundred, so p99 may include a TCP handshake with the balancer.
-var distance = Choice{
+var distance = Experiment{
 	Name: "distance",
-	Setting: "Three data centers, A, B and C, are 5 ms apart, so a round trip takes 10 ms. Each has a replica, and the " +
+	setting: "Three data centers, A, B and C, are 5 ms apart, so a round trip takes 10 ms. Each has a replica, and the " +
 		"leader is in A. There are frontends in A and B. Four producers each send 5 messages per second.",
-	title: "Data centers",
 	compare: "A, B and C are zones 1, 2 and 3. Compare the median send in the last column, when the clients have " +
 		"reconnected.",
 	// The clients connect again when the balancer has learned in which zones the frontends are.
@@ -21,13 +20,13 @@ receive orders consumers=1 work=20ms
 6s reset client-1 client-2`,
 	// balancer-1 holds the virtual IP.
 	sides: []side{
-		{title: "clients and balancer in A", lines: "zone 1 client-1 client-2 balancer-1"},
-		{title: "clients and balancer in B", lines: "zone 2 client-1 client-2 balancer-1"},
-		{title: "clients in C, balancer in B", lines: "zone 3 client-1 client-2\nzone 2 balancer-1"},
+		{title: "clients and balancer in A", edit: adding("zone 1 client-1 client-2 balancer-1")},
+		{title: "clients and balancer in B", edit: adding("zone 2 client-1 client-2 balancer-1")},
+		{title: "clients in C, balancer in B", edit: adding("zone 3 client-1 client-2\nzone 2 balancer-1")},
 	},
 	figures: []figure{takes("median send", sends, reconnected, 0.5), takes("p95", sends, reconnected, 0.95),
 		takes("p99", sends, reconnected, 0.99)},
-	Finding: "A send waits for one round trip to a second replica. Each other step that leaves a data center adds " +
+	finding: "A send waits for one round trip to a second replica. Each other step that leaves a data center adds " +
 		"another.",
 	holds: func(f [][]float64) bool {
 		const roundTripMs, localMedianMs, localTailMs = 10, 4, 6

@@ -1,4 +1,4 @@
-package choices
+package experiments
 
 import (
 	"fmt"
@@ -61,12 +61,11 @@ const patched = "a modified build of chasqui"
 
 var orders = workload.Queue{Name: "orders"}
 
-// all are the choices. In holds, f[side][figure] is a cell of the table.
-var all = []Choice{
+// Choices are the experiments of the pages in docs/interview. In holds, f[side][figure] is a cell of the table.
+var Choices = Set{
 	{
 		Name:    "balancers",
-		Setting: "24 producers each send one message per second. The balancer that holds the first virtual IP loses power.",
-		title:   "Load balancers",
+		setting: "24 producers each send one message per second. The balancer that holds the first virtual IP loses power.",
 		compare: "The fault comes after 70 seconds. Compare the longest gap in sends, in which no producer at all could " +
 			"send.",
 		// Clients choose anew when all addresses are held, and after a minute each is at its primary.
@@ -75,16 +74,17 @@ send orders rate=24 producers=24
 receive orders consumers=1 work=20ms
 5s reset client-1 client-2
 70s power holder for 8s`,
-		sides: []side{{title: "one pair", lines: "balancers 2"}, {title: "four virtual IPs", lines: "balancers 4"}},
+		sides: []side{{title: "one pair", edit: adding("balancers 2")},
+			{title: "four virtual IPs", edit: adding("balancers 4")}},
 		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, faulty),
 			takes("longest send", sends, faulty, 1)},
-		Finding: "With several virtual IPs, fewer clients notice a dead balancer. Their wait is not shorter.",
+		finding: "With several virtual IPs, fewer clients notice a dead balancer. Their wait is not shorter.",
 		holds:   func(f [][]float64) bool { return f[1][1] < f[0][1]*0.6 && f[1][2] > f[0][2]/2 },
 	},
 	{
 		Name:  "cache",
 		needs: patched,
-		Setting: "Four producers each send 5 messages per second. A packet to the metadata hosts takes 5 ms, and they all " +
+		setting: "Four producers each send 5 messages per second. A packet to the metadata hosts takes 5 ms, and they all " +
 			"lose power for 8 seconds.",
 		text: "0s lag frontend-1 frontend-2 from metadata-1 metadata-2 metadata-3 for 10s by 5\n" +
 			"10s power metadata-1 metadata-2 metadata-3 for 8s",
@@ -92,13 +92,13 @@ receive orders consumers=1 work=20ms
 		sides: []side{{title: "with the cache"}, {title: "without", planted: []string{bugs.WithoutCache}}},
 		figures: []figure{takes("median send", sends, calm, 0.5), perSecond("sends before", sends, calm),
 			perSecond("sends during the fault", sends, faulty)},
-		Finding: "The cache makes a send faster, and keeps queues available without the metadata service.",
+		finding: "The cache makes a send faster, and keeps queues available without the metadata service.",
 		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && unchanged(f[0][1], f[0][2]) && f[1][2] == 0 },
 	},
 	{
 		Name:  "rate-limit",
 		needs: patched,
-		Setting: "64 producers flood one queue, and four producers each send 2 messages per second to another queue " +
+		setting: "64 producers flood one queue, and four producers each send 2 messages per second to another queue " +
 			"in the same slot. An fsync takes 100 ms, and the only frontend holds 32 requests, so a small flood fills it.",
 		text: "0s slow-sync backend-1 backend-2 backend-3 for ever by 100",
 		load: func(s *scenario.Scenario) {
@@ -113,13 +113,13 @@ receive orders consumers=1 work=20ms
 			{title: "without a limit", planted: []string{bugs.SmallFrontends, bugs.WithoutRateLimits}}},
 		figures: []figure{ofQueue("flood", perSecond("messages of the flood", sends, flooded)),
 			ofQueue(orders.Name, failing("sends of its neighbour that fail", sends, flooded))},
-		Finding: "With a limit, only the flood is rejected. Without it, the frontend fills up, and rejects all queues alike.",
+		finding: "With a limit, only the flood is rejected. Without it, the frontend fills up, and rejects all queues alike.",
 		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/4 && f[0][1] == 0 && f[1][1] > 25 },
 	},
 	{
 		Name:  "bulkheads",
 		needs: patched,
-		Setting: "Two queues in different slots each have 40 producers, which send once per second. The only " +
+		setting: "Two queues in different slots each have 40 producers, which send once per second. The only " +
 			"frontend cannot reach the leader of one slot for 8 seconds. The frontend is limited to 32 requests.",
 		text: "10s cut leader:slot-0 from frontend-1 for 8s",
 		load: func(s *scenario.Scenario) {
@@ -130,13 +130,13 @@ receive orders consumers=1 work=20ms
 			{title: "without", planted: []string{bugs.SmallFrontends, bugs.WithoutBulkheads}}},
 		figures: []figure{ofBestQueue(perSecond("sends to the other queue before", sends, calm)),
 			ofBestQueue(perSecond("during the fault", sends, faulty))},
-		Finding: "Without bulkheads, requests for the unreachable slot fill the frontend, and the healthy slot suffers too.",
+		finding: "Without bulkheads, requests for the unreachable slot fill the frontend, and the healthy slot suffers too.",
 		holds:   func(f [][]float64) bool { return unchanged(f[0][0], f[0][1]) && f[1][1] < f[0][1]/3 },
 	},
 	{
 		Name:  "deduplication",
 		needs: patched,
-		Setting: "24 producers retry a send when they get no response. Their connections to the only frontend break " +
+		setting: "24 producers retry a send when they get no response. Their connections to the only frontend break " +
 			"five times. Later there are two frontends, which are killed in turn. " +
 			"An fsync takes 100 ms, so many sends are in flight.",
 		text: "0s slow-sync backend-1 backend-2 backend-3 for 30s by 100\n1s power frontend-2 for 11s\n" +
@@ -152,13 +152,13 @@ receive orders consumers=1 work=20ms
 		figures: []figure{messages("acknowledged", running, acknowledged),
 			messages("stored twice after broken connections", between(started, 12*time.Second), storedTwice),
 			messages("after a frontend's death", between(12*time.Second, time.Minute), storedTwice)},
-		Finding: "A cache of request IDs removes duplicates only as long as its frontend lives.",
+		finding: "A cache of request IDs removes duplicates only as long as its frontend lives.",
 		holds:   func(f [][]float64) bool { return f[0][1] > 9 && f[1][1] == 0 && f[1][2] > 9 && f[2][1]+f[2][2] == 0 },
 	},
 	{
 		Name:  "metadata",
 		needs: "metadata shards",
-		Setting: "Twelve clients each read and change their own queue's settings, while other clients send. For 8 " +
+		setting: "Twelve clients each read and change their own queue's settings, while other clients send. For 8 " +
 			"seconds the frontends cannot reach the leading metadata host, although the other hosts can.",
 		text: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
 		load: func(s *scenario.Scenario) {
@@ -171,7 +171,7 @@ receive orders consumers=1 work=20ms
 		figures: []figure{takes("median request", settings, calm, 0.5), disturbed("clients", settings, faulty),
 			takes("longest request", settings, faulty, 1), ofQueue("invoices", perSecond("sends before", sends, calm)),
 			ofQueue("invoices", perSecond("during the fault", sends, faulty))},
-		Finding: "Shards limit the fault to some queues. Forwarding gets around it within seconds. " +
+		finding: "Shards limit the fault to some queues. Forwarding gets around it within seconds. " +
 			"The rate of sends does not fall.",
 		holds: func(f [][]float64) bool {
 			flows := !slices.ContainsFunc(f, func(row []float64) bool { return !unchanged(row[3], row[4]) })
@@ -181,9 +181,8 @@ receive orders consumers=1 work=20ms
 	// Without a leader, each frontend stays with one backend host. So the next two choices have each host fail once.
 	{
 		Name: "backend",
-		Setting: "Each queue has twelve producers, which each send 5 messages per second. The three backend hosts lose " +
+		setting: "Each queue has twelve producers, which each send 5 messages per second. The three backend hosts lose " +
 			"power for 2 seconds, one after the other.",
-		title:   "A leader, or independent hosts",
 		compare: "Compare the longest gap in sends of the queues leader and leaderless.",
 		text: `slots 1
 queue leader VisibilityTimeout=2
@@ -198,15 +197,14 @@ receive leaderless consumers=1 work=20ms
 		sides: []side{{title: "a leader", queue: "leader"}, {title: "independent hosts", queue: "leaderless"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), takes("longest send", sends, running, 1),
 			messages("lost", running, lost)},
-		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner. " +
+		finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner. " +
 			"Neither side loses a message.",
 		holds: func(f [][]float64) bool { return f[1][1] < 0.75*f[0][1] && f[0][2]+f[1][2] == 0 },
 	},
 	{
 		Name: "replication",
-		Setting: "A packet between backend hosts takes 5 ms. Each host in turn is partitioned from the other two, " +
+		setting: "A packet between backend hosts takes 5 ms. Each host in turn is partitioned from the other two, " +
 			"and loses its disk three seconds later. Consumers get each message only after 4 seconds, so it is still stored.",
-		title:   "Synchronous or asynchronous replication",
 		compare: "Compare the median send and the lost messages of the queues leader, leaderless and asynchronous.",
 		text: `slots 1
 distance 5ms backend-1 from backend-2 backend-3
@@ -231,7 +229,7 @@ receive asynchronous consumers=1 work=20ms
 			{title: "asynchronous, independent hosts", queue: "asynchronous"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), messages("acknowledged", running, acknowledged),
 			messages("of these lost", running, lost)},
-		Finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
+		finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
 		holds: func(f [][]float64) bool {
 			return f[2][0] < min(f[0][0], f[1][0])/2 && f[0][2]+f[1][2] == 0 && f[2][2] > 0
 		},
@@ -240,7 +238,7 @@ receive asynchronous consumers=1 work=20ms
 	{
 		Name:  "clusters",
 		needs: "a second cluster",
-		Setting: "Eight queues each get 5 messages per second. All backend hosts and metadata hosts of the first cluster " +
+		setting: "Eight queues each get 5 messages per second. All backend hosts and metadata hosts of the first cluster " +
 			"lose power for 10 seconds.",
 		text: "25s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
 		load: func(s *scenario.Scenario) {
@@ -255,13 +253,13 @@ receive asynchronous consumers=1 work=20ms
 		}}},
 		figures: []figure{perSecond("sends before", sends, between(20*time.Second, 25*time.Second)),
 			perSecond("during the fault", sends, faulty), messages("lost", running, lost)},
-		Finding: "The second cluster has half of the queues, and these keep working.",
+		finding: "The second cluster has half of the queues, and these keep working.",
 		holds:   func(f [][]float64) bool { return f[0][1] == 0 && unchanged(f[1][0]/2, f[1][1]) && f[0][2]+f[1][2] == 0 },
 	},
 	{
 		Name:  "deletion",
 		needs: "a consumer that moves its offset in a log",
-		Setting: "A consumer receives and deletes 100 messages, while their leader loses power. Then the consumer finds a " +
+		setting: "A consumer receives and deletes 100 messages, while their leader loses power. Then the consumer finds a " +
 			"bug in its own code, and wants them again.",
 		text:  "10s power leader:slot-0 for 3s",
 		load:  func(s *scenario.Scenario) { steady(1, 1).only(s, orders); s.Topology.Slots = 1 },
@@ -269,14 +267,13 @@ receive asynchronous consumers=1 work=20ms
 		sides: []side{{title: "visibility timeouts", queue: "queue"}, {title: "offsets in a log", queue: "group"}},
 		figures: []figure{reaches("median end-to-end latency", calm, 0.5), messages("lost", running, lost),
 			messages("received again", running, deliveredAgain)},
-		Finding: "Only the log can be read again.",
+		finding: "Only the log can be read again.",
 		holds:   func(f [][]float64) bool { return f[0][1]+f[1][1]+f[0][2] == 0 && f[1][2] == replayed },
 	},
 	{
 		Name: "delivery",
-		Setting: "Each queue has six producers, which retry when they get no response. Frontends are killed four " +
+		setting: "Each queue has six producers, which retry when they get no response. Frontends are killed four " +
 			"times, and consumers abandon about one message in 50. The backend hosts are 100 ms away.",
-		title: "Delivery guarantees",
 		compare: "Compare the lost and the repeated messages of the three queues. A message that a consumer abandons does " +
 			"not count as lost there, because it was delivered.",
 		text: `queue at-most-once VisibilityTimeout=2 ChasquiDelivery=atMostOnce
@@ -297,7 +294,7 @@ receive exactly-once consumers=2 work=20ms fail=2%
 			{title: "exactly once", queue: "exactly-once"}},
 		figures: []figure{messages("acknowledged", running, acknowledged), messages("never processed", running, unfinished),
 			messages("stored twice", running, storedTwice), messages("delivered again", running, deliveredAgain)},
-		Finding: "At most once loses work. Only exactly once keeps a producer's retry from becoming a second message. " +
+		finding: "At most once loses work. Only exactly once keeps a producer's retry from becoming a second message. " +
 			"It still redelivers a message that its consumer has not deleted.",
 		holds: func(f [][]float64) bool {
 			return f[0][1] > 0 && f[0][3] == 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 && f[2][3] > 0
@@ -306,7 +303,7 @@ receive exactly-once consumers=2 work=20ms fail=2%
 	{
 		Name:    "push",
 		needs:   "an application that receives pushes",
-		Setting: "Each queue gets 2 messages per second. The only frontend is killed, and started again.",
+		setting: "Each queue gets 2 messages per second. The only frontend is killed, and started again.",
 		text:    "16s kill frontend-1",
 		load: func(s *scenario.Scenario) {
 			w := even(1, 2)
@@ -320,16 +317,15 @@ receive exactly-once consumers=2 work=20ms fail=2%
 			{title: "push", queue: "pushed"}},
 		figures: []figure{reaches("median end-to-end latency", calm, 0.5), emptyReceives("empty responses", calm),
 			messages("lost", running, lost)},
-		Finding: "A long poll is about as fast as a push. Short polls are slow, and most of them bring nothing.",
+		finding: "A long poll is about as fast as a push. Short polls are slow, and most of them bring nothing.",
 		holds: func(f [][]float64) bool {
 			return f[1][0] < 1.5*f[2][0] && f[0][0] > 5*f[1][0] && f[0][1] > 10*f[1][1] && f[0][2]+f[1][2]+f[2][2] == 0
 		},
 	},
 	{
 		Name: "order",
-		Setting: "Each queue gets 30 messages per second, and has eight consumers. A consumer needs 200 ms for a message, " +
+		setting: "Each queue gets 30 messages per second, and has eight consumers. A consumer needs 200 ms for a message, " +
 			"and fails at one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
-		title:   "Order",
 		compare: "Compare the received messages and the end-to-end latency of the three queues.",
 		text: `queue no-order VisibilityTimeout=2
 send no-order rate=30 producers=1
@@ -344,7 +340,7 @@ receive 20-groups.fifo consumers=8 batch=1 work=200ms fail=2%`,
 			{title: "20 groups, and half of all messages in one", queue: "20-groups.fifo"}},
 		figures: []figure{perSecond("processed", deletes, between(started, 20*time.Second)),
 			overtaken("overtaken within their group", between(started, 20*time.Second))},
-		Finding: "A single order allows only one active consumer. More groups bring much of the speed back.",
+		finding: "A single order allows only one active consumer. More groups bring much of the speed back.",
 		holds: func(f [][]float64) bool {
 			return f[1][0] < 6 && f[2][0] > 3*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 20 && f[1][1]+f[2][1] == 0
 		},

@@ -1,4 +1,4 @@
-package choices
+package experiments
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package choices
+package experiments
 
 import (
 	"math"
@@ -15,9 +15,10 @@ import (
 type sample struct {
 	result     *outcome.Result
 	operations []linearizability.Operation
+	cells      map[cell]string // of the table of "sim replay"
 }
 
-// figure is a column of a Table. It is NaN if nothing could be measured.
+// figure is a column of a table. It is NaN if nothing could be measured.
 type figure struct {
 	title, unit string
 	of          func(*sample) float64
@@ -26,7 +27,7 @@ type figure struct {
 // only returns the part of the sample that is about one queue, or all for "".
 func (s *sample) only(queue string) *sample {
 	other := func(o linearizability.Operation) bool { return queue != "" && o.Queue != queue }
-	return &sample{s.result, slices.DeleteFunc(slices.Clone(s.operations), other)}
+	return &sample{result: s.result, operations: slices.DeleteFunc(slices.Clone(s.operations), other)}
 }
 
 // span is a part of a run. An operation is in the span in which it began.

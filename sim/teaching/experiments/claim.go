@@ -1,4 +1,4 @@
-package review
+package experiments
 
 import (
 	"errors"
@@ -9,24 +9,23 @@ import (
 	"strings"
 
 	"chasqui/sim/outcome"
+	"chasqui/sim/report"
 )
 
 // cell is a position in the table that "sim replay" prints.
 type cell struct{ row, column string }
 
-// results are what a run has shown. The cells are kept as text, so that the page has exactly the numbers that a
-// reader gets from "sim replay".
-type results struct {
-	verdict outcome.Verdict
-	cells   map[cell]string
-}
-
 var columnGap = regexp.MustCompile(` {2,}`)
 
-// readTable reads the output of report.Table. The first cell of its header is empty.
-func readTable(table string) map[cell]string {
-	lines := strings.Split(table, "\n")
-	header := columnGap.Split(lines[0], -1)
+// cellsOf returns the cells of a run's table. They are kept as text, so that a page has exactly the numbers that a
+// reader gets from "sim replay".
+func cellsOf(result *outcome.Result) (map[cell]string, error) {
+	var table strings.Builder
+	if err := report.Table(&table, result, ""); err != nil {
+		return nil, err
+	}
+	lines := strings.Split(table.String(), "\n")
+	header := columnGap.Split(lines[0], -1) // its first cell is empty
 	cells := map[cell]string{}
 	for _, line := range lines[1:] {
 		row := columnGap.Split(line, -1)
@@ -37,7 +36,7 @@ func readTable(table string) map[cell]string {
 			cells[cell{row[0], header[i]}] = row[i]
 		}
 	}
-	return cells
+	return cells, nil
 }
 
 // valueOf returns the number in a cell, with times in milliseconds. It is NaN if the cell has no number.
@@ -84,33 +83,30 @@ type claim struct {
 	// text has a %s for each quote.
 	text   string
 	quotes []quote
-	// mustPass requires that the simulator's checkers find no problem. Then no acknowledged message was lost.
-	mustPass bool
+	// exceedsGuarantees lets the simulator's checkers find problems, such as the loss of an acknowledged message.
+	exceedsGuarantees bool
 }
 
 // survives is a claim about faults under which all guarantees must hold.
-func survives(text string, quotes ...quote) claim { return claim{text, quotes, true} }
+func survives(text string, quotes ...quote) claim { return claim{text, quotes, false} }
 
 // breaks is a claim about faults that exceed the guarantees.
-func breaks(text string, quotes ...quote) claim { return claim{text, quotes, false} }
+func breaks(text string, quotes ...quote) claim { return claim{text, quotes, true} }
 
-func (c *claim) sentence(r results) string {
-	var cells []any
+func (c *claim) sentence(cells map[cell]string) string {
+	var quoted []any
 	for _, q := range c.quotes {
-		cells = append(cells, r.cells[q.cell])
+		quoted = append(quoted, cells[q.cell])
 	}
-	return fmt.Sprintf(c.text, cells...)
+	return fmt.Sprintf(c.text, quoted...)
 }
 
-func (c *claim) check(run string, r results) error {
+func (c *claim) check(cells map[cell]string) error {
 	var problems []error
-	if c.mustPass && r.verdict != outcome.Pass {
-		problems = append(problems, fmt.Errorf("%s: the verdict is %q instead of %q", run, r.verdict, outcome.Pass))
-	}
 	for _, q := range c.quotes {
-		if !q.allows(r.cells[q.cell]) {
-			problems = append(problems, fmt.Errorf("%s: %q (%s) is %q, outside the range from %g to %g (times in ms)",
-				run, q.row, q.column, r.cells[q.cell], q.least, q.most))
+		if !q.allows(cells[q.cell]) {
+			problems = append(problems, fmt.Errorf("%q (%s) is %q, outside the range from %g to %g (times in ms)",
+				q.row, q.column, cells[q.cell], q.least, q.most))
 		}
 	}
 	return errors.Join(problems...)
