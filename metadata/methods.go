@@ -93,26 +93,8 @@ const (
 // call MethodChange, which covers everything that their clients can ask for. All other commands need MethodAdminister,
 // which frontends need not be allowed to call.
 func ChangeMethod(c *catalog.Command) rpc.Method {
-	if c.Kind.Proposer() == catalog.ByOperator {
+	if c.Proposer() == catalog.ByOperator {
 		return MethodAdminister
-	}
-	switch c.Kind {
-	case catalog.KindSetDataKey:
-		// A frontend may only create a new key.
-		replacesKey := c.IfVersion != 0
-		fromBackup := c.DataKey.ID != 0
-		if replacesKey || fromBackup {
-			return MethodAdminister
-		}
-	case catalog.KindDeleteQueue:
-		topic, _ := catalog.ParseTopicRecord(c.Name) // "" for an ordinary queue
-		// Only an operator may override the deletion protection (Force). Also, only an operator may make a deletion final, so
-		// that the queue cannot be restored. But SNS topics and subscriptions, which are stored as queues, are always deleted
-		// finally, so a frontend may do that.
-		isFinal := c.Deletion.RestoreMs == 0
-		if c.Deletion.Force || (isFinal && topic == "") {
-			return MethodAdminister
-		}
 	}
 	return MethodChange
 }

@@ -22,12 +22,20 @@ const (
 	ByFrontend
 )
 
-// Proposer returns who may propose commands of this kind. metadata.ChangeMethod restricts some of them further.
-func (k Kind) Proposer() Proposer { return kinds[k].proposer }
+// Proposer returns who may propose the command.
+func (c *Command) Proposer() Proposer {
+	kind := kinds[c.Kind]
+	if kind.needsOperator != nil && kind.needsOperator(c) {
+		return ByOperator
+	}
+	return kind.proposer
+}
 
 // kindSpec is one row of the table.
 type kindSpec struct {
 	proposer Proposer
+	// needsOperator selects the commands of this kind that frontends may not send. It may be nil.
+	needsOperator func(c *Command) bool
 	// level is the level (package level) from which the kind may be proposed, or 0 if the last release has it.
 	level int
 	// queue returns the queue that the command is about, and so selects its shard. It is nil for the other commands.
@@ -52,7 +60,7 @@ var kinds = map[Kind]kindSpec{
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
 	},
 	KindDeleteQueue: {
-		proposer: ByFrontend, queue: namedQueue,
+		proposer: ByFrontend, needsOperator: isPrivilegedDeletion, queue: namedQueue,
 		validate: (*Command).validateQueue, apply: (*Catalog).deleteQueue,
 	},
 	KindMarkPurged: {
@@ -107,7 +115,7 @@ var kinds = map[Kind]kindSpec{
 		apply:    func(s *Catalog, c *Command) *Result { return s.deleteIdentity(c.Identity.IdentityID) },
 	},
 	KindSetDataKey: {
-		proposer: ByFrontend,
+		proposer: ByFrontend, needsOperator: isExistingDataKey,
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.DataKey) },
 		validate: func(c *Command) error { return c.DataKey.validate() },
 		apply:    (*Catalog).setDataKey,
@@ -199,6 +207,17 @@ func noField(f *msgpack.Fields, _ *Command) {
 		f.Fail(errors.New("command has a field where its kind has none"))
 	}
 }
+
+// isPrivilegedDeletion reports whether a deletion overrides the deletion protection, or cannot be undone. SNS topics
+// and subscriptions, which are stored as queues, are always deleted finally, so a frontend may do that.
+func isPrivilegedDeletion(c *Command) bool {
+	topic, _ := ParseTopicRecord(c.Name) // "" for an ordinary queue
+	isFinal := c.Deletion.RestoreMs == 0
+	return c.Deletion.Force || (isFinal && topic == "")
+}
+
+// isExistingDataKey reports whether a command replaces a key, or brings one from a backup.
+func isExistingDataKey(c *Command) bool { return c.replacesRecord() || c.DataKey.ID != 0 }
 
 func namedQueue(c *Command) (account, name string)     { return c.Account, c.Name }
 func migratingQueue(c *Command) (account, name string) { return c.Migration.Account, c.Migration.Name }

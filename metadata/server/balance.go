@@ -134,11 +134,11 @@ func (s *Server) fetchLoads(ctx context.Context,
 // anyMigrationRuns reports whether a partition of any queue is migrating now.
 func (s *Server) anyMigrationRuns() bool {
 	count := len(s.root.activeMigrations())
-	s.eachShard(s.host.Clock.Now(), func(_ int, report *metadata.ShardReport) {
+	for _, report := range s.shardReports(s.host.Clock.Now()) {
 		if report != nil {
 			count += len(report.Moves) // one status text for each migration in this shard
 		}
-	})
+	}
 	return count > 0
 }
 

@@ -64,7 +64,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 // prepare completes and checks a client's command. If it returns a response or an error, the command must not be
 // proposed.
 func (cs *catalogService) prepare(ctx context.Context, command *catalog.Command) (response []byte, err error) {
-	if command.Kind.Proposer() == catalog.ByService {
+	if command.Proposer() == catalog.ByService {
 		return nil, badRequest(fmt.Errorf("clients cannot propose commands of kind %d", command.Kind))
 	}
 

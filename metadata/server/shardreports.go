@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"chasqui/metadata"
@@ -99,20 +100,24 @@ func (s *Server) recordShardReports(reports *metadata.ShardReports) {
 	}
 }
 
-// eachShard calls f with the number of each shard and the latest report about it. The report is nil if none has arrived
-// within Config.DeadAfter. f runs under s.shards.mu. Without shards, eachShard does nothing.
-func (s *Server) eachShard(now time.Time, f func(number int, report *metadata.ShardReport)) {
-	ring := s.ring()
-	if ring == nil {
-		return
-	}
-	s.shards.mu.Lock()
-	defer s.shards.mu.Unlock()
-	for number := 1; number <= len(ring.Shards); number++ {
-		if last, ok := s.shards.reports[number]; ok && now.Sub(last.arrivedAt) < s.cfg.DeadAfter {
-			f(number, &last.ShardReport)
-		} else {
-			f(number, nil)
+// shardReports yields the number of each shard and the latest report about it. The report is nil if none has arrived
+// within Config.DeadAfter. The loop runs under s.shards.mu. Without shards, it yields nothing.
+func (s *Server) shardReports(now time.Time) iter.Seq2[int, *metadata.ShardReport] {
+	return func(yield func(int, *metadata.ShardReport) bool) {
+		ring := s.ring()
+		if ring == nil {
+			return
+		}
+		s.shards.mu.Lock()
+		defer s.shards.mu.Unlock()
+		for number := 1; number <= len(ring.Shards); number++ {
+			var report *metadata.ShardReport
+			if last, ok := s.shards.reports[number]; ok && now.Sub(last.arrivedAt) < s.cfg.DeadAfter {
+				report = &last.ShardReport
+			}
+			if !yield(number, report) {
+				return
+			}
 		}
 	}
 }
@@ -141,11 +146,11 @@ func (s *Server) shardProblems(now time.Time) (problems []health.Problem) {
 	if now.Sub(s.started) < s.cfg.DeadAfter { // this host has just started, so the reports may still be on their way
 		return nil
 	}
-	s.eachShard(now, func(number int, report *metadata.ShardReport) {
+	for number, report := range s.shardReports(now) {
 		if report == nil {
 			text := "this shard has no leader; its queues cannot be created, changed or deleted"
 			problems = append(problems, health.Problem{Code: health.NoLeader, Subject: shardName(number), Text: text})
 		}
-	})
+	}
 	return problems
 }

@@ -241,11 +241,11 @@ func (s *Server) addPlacement(status *metadata.Status, v *view, now time.Time) {
 
 	// Migrations of partitions.
 	migrations := s.root.describeMigrations()
-	s.eachShard(now, func(_ int, report *metadata.ShardReport) {
+	for _, report := range s.shardReports(now) {
 		if report != nil {
 			migrations = append(migrations, report.Moves...)
 		}
-	})
+	}
 	migrations = migrations[:min(len(migrations), catalog.MigrationsMax)] // the most that a status can encode
 	status.Placement = append(status.Placement, migrations...)
 	status.Placement = append(status.Placement, s.root.describeEvacuations()...)

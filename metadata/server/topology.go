@@ -71,16 +71,16 @@ func (s *Server) view() (v view) {
 	if s.cfg.managesFurtherCell() {
 		v.partitions = s.installation.partitions(len(v.slots))
 	}
-	s.eachShard(s.host.Clock.Now(), func(_ int, report *metadata.ShardReport) {
+	for _, report := range s.shardReports(s.host.Clock.Now()) {
 		// The lengths can differ while this host has not applied the assignment of the slots yet.
 		if report == nil || len(report.Partitions) != len(v.partitions) {
-			return
+			continue
 		}
 		v.queues += report.Queues
 		for slot, count := range report.Partitions {
 			v.partitions[slot] += count
 		}
-	})
+	}
 	return v
 }
 
