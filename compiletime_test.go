@@ -32,7 +32,7 @@ func TestGenericCodeIsCompiledInFewPackages(t *testing.T) {
 	}
 	ownersOfQueues := []string{
 		"backend/queue", "backend/leaderless", "backend/slot", "backend/server", "cmd/chasqui/export", "cmd/chasqui/daemon",
-		"backend/stoppedslot", "frontend/frontendtest",
+		"backend/stoppedslot", "backend/segmentkeeper", "frontend/frontendtest",
 	}
 	assert.ElementsMatch(t, ownersOfQueues,
 		with("/sorted.(*Set[go.shape."), "only the owners of a queue.State may compile its sets: see backend/queue/doc.go")

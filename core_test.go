@@ -29,8 +29,15 @@ var classicPackages = []string{
 	"sim", "sim/internal/kernel", "sim/wasi", "sim/world", "linearizability",
 }
 
+// checkedPackages have their comments and conditions checked: the classic design, and the parts of a slot.
+var checkedPackages = slices.Concat(classicPackages, []string{
+	"backend/segmentkeeper", "backend/reservation", "backend/moves", "backend/stoppedslot", "backend/applylog",
+})
+
 // packagesWithFeatures have so many files that their package comments list them by feature.
-var packagesWithFeatures = []string{"backend/queue", "backend/slot", "node/replication", "frontend", "metadata/catalog"}
+var packagesWithFeatures = []string{
+	"backend/queue", "backend/slot", "backend/segmentkeeper", "node/replication", "frontend", "metadata/catalog",
+}
 
 // sourceFiles returns the paths of a package's Go files, without its tests.
 func sourceFiles(t *testing.T, directory string) []string {
@@ -55,7 +62,7 @@ func TestPackageCommentsListTheirFiles(t *testing.T) {
 func TestCommentsNameFilesThatExist(t *testing.T) {
 	// A name without a directory is in the package of the comment.
 	fileName := regexp.MustCompile(`(?:^|[\s(])([a-z][\w/]*\.go)\b`)
-	for _, directory := range classicPackages {
+	for _, directory := range checkedPackages {
 		for _, file := range sourceFiles(t, directory) {
 			syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 			require.NoError(t, err)
@@ -77,7 +84,7 @@ func TestConditionsHideNoAssignments(t *testing.T) {
 			if n++; n > 1 {}
 			switch a = b; c {}
 		}`)))
-	for _, directory := range classicPackages {
+	for _, directory := range checkedPackages {
 		for _, file := range sourceFiles(t, directory) {
 			source, err := os.ReadFile(file)
 			require.NoError(t, err)

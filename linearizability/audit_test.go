@@ -41,7 +41,7 @@ func TestAuditAcceptsWhatReplicasRightlyDid(t *testing.T) {
 	if testing.Short() {
 		return // a few seeds do not have everything
 	}
-	for _, rule := range []Rule{AppliedResult, AppliedAnswer} { // nothing migrates here; package slot has a test for that
+	for _, rule := range []Rule{AppliedResult, AppliedAnswer} { // nothing migrates here; package applylog tests that
 		require.Greater(t, checked[rule], 10_000, "%s had next to nothing to judge", rule)
 	}
 }

@@ -39,7 +39,7 @@ const (
 	missingFor = time.Minute
 )
 
-// Mover transfers messages to another queue. slot.Mover has the contract.
+// Mover transfers messages to another queue. moves.Mover has the contract.
 type Mover interface {
 	Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64, returned bool, err error)
 }

@@ -22,7 +22,7 @@ import (
 //	                                           that number or a lower one store nothing
 //	3. KindFinishMoves removes it
 //
-// The leader of the origin's slot drives steps 2 and 3 (backend/slot/move.go) in the order of the move numbers. It
+// The leader of the origin's slot drives steps 2 and 3 (package moves) in the order of the move numbers. It
 // begins the next transfer only after the target has acknowledged the previous one. So a target needs to remember only
 // one number for each origin. A new leader may restart at the first unfinished move, and the target recognises a late
 // transfer from an old leader.

@@ -16,7 +16,7 @@ import (
 //	Raft log                 |                |                 | claim 1..10, claim 11..20 |            |
 //
 // Reserved messages stay visible until they are claimed, so a reservation that the leader releases leaves no trace. The
-// leader releases it before it proposes any command that could take such a message (backend/slot/reserve.go).
+// leader releases it before it proposes any command that could take such a message (package reservation).
 //
 // If such a command finds a reservation nevertheless, claims may have been lost, usually with their leader. The
 // reservation is then forfeited: all its messages count as received once, and stay hidden for as long as a consumer can

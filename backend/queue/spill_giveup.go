@@ -8,7 +8,7 @@ import "iter"
 //	[segment 7: damaged everywhere][segment 8]    KindGiveUp: segment 7    [segment 8]
 //
 // The state machine cannot check the disks. The leader proposes the command only after all members of the slot have
-// reported that they have no intact copy (backend/slot/spill_giveup.go). spill_salvage.go recovers the messages that
+// reported that they have no intact copy (backend/segmentkeeper/giveup.go). spill_salvage.go recovers the messages that
 // are still readable.
 
 // GiveUp is the payload of KindGiveUp, which discards a segment. Segment is its number, and Sum the checksum that its

@@ -7,7 +7,7 @@ import (
 )
 
 // The state machine does no I/O. When it closes a segment (a batch of messages for the disk; see spill.go), the
-// segment's encoded messages, its records, are still in memory. Package slot collects such segments with
+// segment's encoded messages, its records, are still in memory. Package segmentkeeper collects such segments with
 // TakeClosedSegments, writes them to disk, and then calls ReleaseRecords. It lists the segments that are still needed
 // with Segments, and may delete all others from the disk. Each replica does this at its own pace, so nothing here
 // changes replicated state.

@@ -1,7 +1,7 @@
 // Package segmentstore keeps the segments of one replica on its host's disk. A segment is an immutable batch of
 // messages, or of message bodies, that would take too much memory (backend/queue/spill.go). Its encoded bytes are its
-// records. Each replica of a slot (a Raft group) has its own [Store]. So a damaged segment is not fatal: package slot
-// copies it from another replica.
+// records. Each replica of a slot (a Raft group) has its own [Store]. So a damaged segment is not fatal: package
+// segmentkeeper copies it from another replica.
 //
 // # Files
 //

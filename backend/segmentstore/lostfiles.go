@@ -15,7 +15,8 @@ import (
 )
 
 // Another program may delete, truncate or replace a file of the store. This file detects that, and marks the affected
-// segments (batches of messages) as damaged. Package slot then warns operators, and copies them from other hosts.
+// segments (batches of messages) as damaged. Package segmentkeeper then warns operators, and copies them from other
+// hosts.
 //
 // The current file, to which new segments are appended, is a special case. The store still has it open. So even if its
 // name is gone, its segments can be copied to a new file.

@@ -77,7 +77,7 @@ func (s *Server) checkCapacity(target *slot.Slot, request *backend.Execute, kind
 	if err := replica.CheckDiskSpace(); err != nil && kind.Rules().FullDisk {
 		return budget.Refusal(err.Error() + ", so sends are refused")
 	}
-	if kind.Rules().BusyDisk && target.HasWriteBacklog() { // the disk has not caught up with earlier writes
+	if kind.Rules().BusyDisk && target.Keeper().HasWriteBacklog() { // the disk has not caught up with earlier writes
 		return "the disk cannot keep up with the writes"
 	}
 	// A migration reserves space for the whole partition. Only the leader reserves it, because a follower is going to

@@ -100,7 +100,7 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 		call.Fail(badRequest(err))
 		return
 	}
-	submit := func(op replication.Operation) { target.Receive(c, op) } // may respond from a reservation
+	submit := func(op replication.Operation) { target.Reservations().Receive(c, op) } // may respond from a reservation
 	prediction := target.PredictReceive(c)
 	switch {
 	case prediction == slot.NoMessage: // comes first, so that an empty receive does not count towards the rate limit
@@ -160,7 +160,7 @@ func (s *Server) reply(call *rpc.Call, target *slot.Slot, request *backend.Execu
 	}
 	if result.Forfeit != nil {
 		if command, err := request.Decode(); err == nil { // always: the state machine has decoded it
-			target.LogForfeit(command.Partition, result.Forfeit)
+			target.Reservations().LogForfeit(command.Partition, result.Forfeit)
 		}
 	}
 	if bytes := slot.EvictedBytes(result); bytes > 0 { // some received messages have their bodies only on disk

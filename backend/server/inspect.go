@@ -65,9 +65,9 @@ func (s *Server) lost(call *rpc.Call, q *backend.LostRequest) (*backend.LostResp
 	}
 	var response backend.LostResponse
 	if q.Segment == backend.AllSegments {
-		response.Segments, response.Next, err = target.ListLost(call.Context(), q.Partition, q.After)
+		response.Segments, response.Next, err = target.Keeper().ListLost(call.Context(), q.Partition, q.After)
 	} else {
-		response.Segments, err = target.SalvageLost(call.Context(), q.Partition, q.Segment)
+		response.Segments, err = target.Keeper().SalvageLost(call.Context(), q.Partition, q.Segment)
 	}
 	return &response, remoteError(target, err)
 }
@@ -80,7 +80,7 @@ func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUp
 	if err != nil {
 		return nil, err
 	}
-	messages, refusal, err := target.GiveUp(call.Context(), q.Partition, q.Segment, call.Peer().ID)
+	messages, refusal, err := target.Keeper().GiveUp(call.Context(), q.Partition, q.Segment, call.Peer().ID)
 	return &backend.GiveUpResponse{Messages: messages, Refusal: refusal}, remoteError(target, err)
 }
 

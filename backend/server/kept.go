@@ -41,7 +41,7 @@ func (s *Server) decideAboutKept(policy *budget.KeptPolicy) backend.KeptRequests
 	})
 	if decision.Sweep {
 		for _, slot := range slots {
-			slot.SweepSoon()
+			slot.Keeper().SweepSoon()
 		}
 	}
 

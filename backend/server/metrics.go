@@ -59,7 +59,7 @@ func (s *Server) Metrics(page *metrics.Page) {
 	page.Add("chasqui_sends_refused_total", float64(s.metrics.capRejections.Load()), "cap")
 	unreadable := 0
 	for _, slot := range s.allSlots() {
-		unreadable += slot.UnreadableMessages()
+		unreadable += slot.Keeper().UnreadableMessages()
 	}
 	page.Add("chasqui_lost_messages", float64(unreadable))
 	messages, age := s.unshipped() // messages of leaderless queues that no other host has yet

@@ -37,7 +37,7 @@ func (s *Server) Problems() []health.Problem {
 // AwaitingRepair returns the slots whose replicas are still copying message data that they lacked at their start.
 func (s *Server) AwaitingRepair() (slots []uint16) {
 	for _, slot := range s.allSlots() {
-		if slot.AwaitsRepair() {
+		if slot.Keeper().AwaitsRepair() {
 			slots = append(slots, slot.Number())
 		}
 	}

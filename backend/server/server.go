@@ -13,6 +13,7 @@ import (
 	"chasqui/backend/caps"
 	"chasqui/backend/history"
 	"chasqui/backend/leaderless"
+	"chasqui/backend/moves"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
@@ -31,7 +32,7 @@ type Server struct {
 	replicas *replication.Groups
 	cfg      Config
 	group    replication.Config // the settings that all slots share
-	mover    slot.Mover         // moves messages to other queues; nil if they are not moved
+	mover    moves.Mover        // moves messages to other queues; nil if they are not moved
 	migrator slot.Migrator      // migrates partitions; nil if they do not migrate
 
 	tasks *node.Tasks
@@ -178,7 +179,7 @@ func (s *Server) registerHandlers(server *rpc.Server) {
 
 // SetMovers sets the mover, which transfers messages to other queues, and the migrator, which transfers partitions to
 // other slots. It must be called before the first Ensure.
-func (s *Server) SetMovers(mover slot.Mover, migrator slot.Migrator) {
+func (s *Server) SetMovers(mover moves.Mover, migrator slot.Migrator) {
 	s.mover = mover
 	s.migrator = migrator
 }

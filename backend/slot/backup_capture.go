@@ -8,6 +8,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentkeeper"
 	"chasqui/backend/segmentstore"
 )
 
@@ -79,35 +80,28 @@ func (s *Slot) useCapture(backup uint64) *capture {
 	return s.captures.Use(backup, s.host.Clock.Now())
 }
 
-// expireCaptures frees the memory of captures that their backups no longer read.
-func (s *Slot) expireCaptures() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.captures.Expire(s.host.Clock.Now())
-}
-
 // tolerantReader reads segments for a backup. Damage must not fail the backup, but any other failure must. So the
 // reader records the two separately.
 type tolerantReader struct {
-	slot *Slot
+	keeper *segmentkeeper.Keeper
 	// unconfirmedDamage is true if a segment is damaged, but some replica may still be able to read it.
 	unconfirmedDamage bool
 	// nonDamageErr joins all other failures so far.
 	nonDamageErr error
 }
 
-// read is Slot.readSegment, but also records a failure in r.
+// read is Keeper.Read, but also records a failure in r.
 func (r *tolerantReader) read(ctx context.Context, segment *queue.Segment) ([]byte, error) {
-	records, err := r.slot.readSegment(ctx, segment)
+	records, err := r.keeper.Read(ctx, segment)
 	if err == nil {
 		return records, nil
 	}
-	damaged, isDamaged := errors.AsType[*damagedSegment](err)
+	damaged, isDamaged := errors.AsType[*segmentkeeper.DamagedError](err)
 	switch {
 	case !isDamaged:
 		r.nonDamageErr = errors.Join(r.nonDamageErr, err)
-	case damaged.confirmed(): // every replica has responded that it cannot read the segment
-		r.slot.reportLostSegment(segment, err)
+	case damaged.Confirmed(): // every replica has responded that it cannot read the segment
+		r.keeper.ReportLost(segment, err)
 	default:
 		r.unconfirmedDamage = true
 	}
@@ -128,7 +122,7 @@ func (r *tolerantReader) readOrSkip(ctx context.Context, segment *queue.Segment)
 // counted, so that the backup still saves the others. Any other read error fails the call.
 func (s *Slot) readIntact(ctx context.Context, captured *queue.Capture, id queue.PartitionID,
 	from queue.CaptureCursor) (*backend.IntactPart, error) {
-	tolerant := &tolerantReader{slot: s}
+	tolerant := &tolerantReader{keeper: s.keeper}
 	part, err := captured.Read(id, from, func(segment *queue.Segment) ([]byte, error) {
 		return tolerant.readOrSkip(ctx, segment)
 	})
@@ -138,13 +132,10 @@ func (s *Slot) readIntact(ctx context.Context, captured *queue.Capture, id queue
 
 	// Some of the messages have only a reference to a body on disk. Read these bodies. A damaged segment is not skipped
 	// here, because some of its bodies may be intact.
-	bodies := segmentstore.BodyReader{
-		Store:       s.store,
-		FindSegment: captured.BodySegment,
-		ReadCopies:  func(segment *queue.Segment) ([][]byte, error) { return copiesOf(tolerant.read(ctx, segment)) },
-	}
+	read := func(segment *queue.Segment) ([]byte, error) { return tolerant.read(ctx, segment) }
+	bodies := s.keeper.BodyReader(captured.BodySegment, read)
 	err = bodies.Read(segmentstore.LackingBodies(part.Messages))
-	if _, isDamaged := errors.AsType[*damagedSegment](err); isDamaged {
+	if _, isDamaged := errors.AsType[*segmentkeeper.DamagedError](err); isDamaged {
 		err = tolerant.nonDamageErr // nil if damage was the only failure
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ func TestACaptureOutlivesItsMessages(t *testing.T) {
 		(*machine)(s).SetLevel(level.Newest)
 		const messages = 500
 		s.fillUp(t, messages)
-		require.NotZero(t, s.store.Len())
+		require.NotZero(t, s.keeper.Store().Len())
 		require.ErrorIs(t, s.Capture(t.Context(), 7), ErrMovesNotPaused)
 		s.do(t, queue.Command{Kind: queue.KindPauseMoves, PauseMoves: &queue.PauseMoves{Backup: 7, ForMs: 1000}})
 		require.NoError(t, s.Capture(t.Context(), 7))
@@ -47,6 +47,6 @@ func TestACaptureOutlivesItsMessages(t *testing.T) {
 		_, ok, err = s.ReadCapture(t.Context(), 7, partition, queue.CaptureCursor{})
 		require.NoError(t, err)
 		require.False(t, ok, "nobody has read it for a while")
-		require.Zero(t, s.store.Len(), "the space is free again")
+		require.Zero(t, s.keeper.Store().Len(), "the space is free again")
 	})
 }

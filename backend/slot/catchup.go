@@ -15,7 +15,7 @@ import (
 // CatchUp returns when all commands that were accepted so far have their timestamps, and all that is due by now has
 // taken effect. Only the moves to other queues may still be in progress.
 func (s *Slot) CatchUp(ctx context.Context) error {
-	s.releaseAll() // a reservation must not outlast its lease, which is measured in real time
+	s.reservations.ReleaseAll() // a reservation must not outlast its lease, which is measured in real time
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (s *Slot) CatchUp(ctx context.Context) error {
 	if err := s.expire(ctx); err != nil {
 		return fmt.Errorf("remove expired messages: %w", err)
 	}
-	signal(s.movesWake)
+	s.moves.Wake()
 	s.waits.notify()
 	return nil
 }
@@ -36,8 +36,8 @@ func (s *Slot) RunDue(ctx context.Context) error {
 	if !s.advanceSchedules(ctx) {
 		return errors.New("a schedule could not be advanced")
 	}
-	for due := s.dueSegments(); len(due) > 0; due = s.dueSegments() {
-		if err := errors.Join(s.proposeReloads(ctx, due), ctx.Err()); err != nil {
+	for due := s.backlog.dueSegments(); len(due) > 0; due = s.backlog.dueSegments() {
+		if err := errors.Join(s.backlog.proposeReloads(ctx, due), ctx.Err()); err != nil {
 			return fmt.Errorf("reload delayed messages: %w", err)
 		}
 	}

@@ -26,10 +26,7 @@ func (s *Slot) runSchedules(ctx context.Context) {
 		scheduled := s.state.HasSchedules()
 		s.mu.Unlock()
 		if !scheduled {
-			select {
-			case <-s.schedulesWake:
-			case <-ctx.Done():
-			}
+			s.schedulesWake.Wait(ctx)
 			continue
 		}
 		pause := schedulesInterval
@@ -64,10 +61,8 @@ func (s *Slot) advanceSchedules(ctx context.Context) (allAdvanced bool) {
 			_, err = s.replica.Propose(ctx, step.Encode())
 		}
 		if err != nil {
-			if ctx.Err() == nil {
-				s.host.Log.Warn("a schedule could not be advanced; trying again later",
-					"slot", s.number, "partition", d.Partition.String(), "schedule", name, "error", err)
-			}
+			s.warn(ctx, "a schedule could not be advanced; trying again later",
+				"partition", d.Partition.String(), "schedule", name, "error", err)
 			allAdvanced = false
 		}
 	}

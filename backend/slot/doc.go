@@ -27,11 +27,23 @@
 //
 // Flags, server logs and metrics use older words: run for segment, fold for spill, and unfold or open for reload.
 //
+// # The parts
+//
+// Three parts of a slot are packages, each of which declares the few methods of the state that it needs:
+//
+//	segmentkeeper   writes segments to disk, and repairs them with the copies of peers
+//	reservation     completes the receives of busy partitions without waiting for a Raft entry
+//	moves           transfers messages to other queues
+//
+// Spills, migrations and splits need much more of the state, so their parts are types in this package. All parts share
+// the slot's lock.
+//
 // # The core
 //
 // The files without a feature's prefix are the classic design. In reading order:
 //
 //	slot.go       starting a slot, and simple reads
+//	core.go       what the parts share
 //	machine.go    applying Raft entries
 //	waits.go      long polls
 //	expiry.go     retention in idle partitions
@@ -42,9 +54,7 @@
 //
 // Moves between queues:
 //
-//	move.go               transferring messages to another queue
-//	move_turns.go         sharing the transfers among partitions
-//	move_task.go          pacing move tasks (SQS: StartMessageMoveTask)
+//	move.go               delaying a response until they have finished
 //
 // Backlogs on disk:
 //
@@ -54,24 +64,7 @@
 //	spill_delayed.go      reloading delayed messages before they are due
 //	spill_budget.go       following the budget, and reporting blocked deliveries
 //	spill_body.go         reading evicted bodies
-//	spill_store.go        writing and deleting segments, and the rules that prevent a loss
-//
-// Segments that a replica lacks:
-//
-//	spill_peers.go        the queries between replicas
-//	spill_copy.go         copying many segments from peers
-//	spill_install.go      copying them before a snapshot is installed
-//	spill_incomplete.go   installing a snapshot although no host has one of its segments
-//	spill_dropped.go      freeing disk space on a replica that is behind
-//	spill_repair.go       finding and replacing damaged segments
-//	spill_damaged.go      combining damaged copies
-//	spill_status.go       whether a member may still have an intact copy
-//	spill_lost.go         counting the messages that no host can read
-//	spill_giveup.go       discarding a segment that is damaged on all hosts
-//
-// Receives that do not wait for a Raft entry:
-//
-//	reserve.go            reserving the messages of busy partitions, and delivering them
+//	spill_keeper.go       what package segmentkeeper needs of the slot
 //
 // Recurring messages:
 //

@@ -33,8 +33,8 @@ func (s *Slot) runExpiry(ctx context.Context) {
 		if !s.replica.IsLeader() {
 			continue
 		}
-		if err := s.expire(ctx); err != nil && ctx.Err() == nil {
-			s.host.Log.Warn("expired messages could not be removed; trying again later", "slot", s.number, "error", err)
+		if err := s.expire(ctx); err != nil {
+			s.warn(ctx, "expired messages could not be removed; trying again later", "error", err)
 		}
 	}
 }

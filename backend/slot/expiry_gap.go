@@ -49,7 +49,7 @@ func (s *Slot) tendGaps(ctx context.Context, uptime time.Duration) {
 		return
 	}
 	command := queue.Command{Kind: queue.KindShortenGap, Gap: &queue.Gap{LengthMs: ahead.Milliseconds()}}
-	if _, err := s.replica.Propose(ctx, command.Encode()); err != nil && ctx.Err() == nil {
-		s.host.Log.Warn("postponed expiry could not be resumed; trying again later", "slot", s.number, "error", err)
+	if _, err := s.replica.Propose(ctx, command.Encode()); err != nil {
+		s.warn(ctx, "postponed expiry could not be resumed; trying again later", "error", err)
 	}
 }

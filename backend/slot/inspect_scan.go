@@ -60,7 +60,7 @@ func (s *Slot) readForScan(ctx context.Context, segment *queue.Segment) ([]byte,
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if records, err := s.recordsOf(segment); err == nil {
+	if records, err := s.keeper.ReadLocal(segment); err == nil {
 		return records, nil
 	}
 	isInUse := func() bool {
@@ -72,21 +72,21 @@ func (s *Slot) readForScan(ctx context.Context, segment *queue.Segment) ([]byte,
 	if !isInUse() {
 		return nil, errSegmentMoved
 	}
-	records, err := s.fetchSegment(ctx, segment)
+	records, err := s.keeper.Fetch(ctx, segment)
 	switch {
 	case !errors.Is(err, segmentstore.ErrMissing):
 		return records, err
 	case !isInUse():
 		return nil, errSegmentMoved
 	default:
-		s.reportLostSegment(segment, err)
+		s.keeper.ReportLost(segment, err)
 		return nil, nil
 	}
 }
 
 // readPageBodies reads the evicted bodies of a page. It leaves out the messages whose bodies no reachable host has.
 func (s *Slot) readPageBodies(ctx context.Context, page *queue.ScanPage) error {
-	err := s.newBodyReader(ctx).Read(segmentstore.LackingBodies(page.Messages))
+	err := s.keeper.ReadBodies(ctx, segmentstore.LackingBodies(page.Messages))
 	if !errors.Is(err, segmentstore.ErrMissing) {
 		return err
 	}

@@ -38,9 +38,7 @@ func (s *Slot) EraseKept(cut queue.KeptCut, erased func(example queue.PartitionI
 		s.mu.Unlock()
 		for round := range slices.Chunk(commands, expiriesPerRound) {
 			if _, err := s.proposeAll(ctx, round); err != nil {
-				if ctx.Err() == nil {
-					s.host.Log.Warn("kept messages could not be erased; trying again", "slot", s.number, "error", err)
-				}
+				s.warn(ctx, "kept messages could not be erased; trying again", "error", err)
 				return
 			}
 			erased(round[0].Partition)

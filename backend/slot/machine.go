@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentkeeper"
 	"chasqui/node/replication"
 )
 
@@ -17,7 +18,7 @@ var _ replication.StateMachine = (*machine)(nil)
 // milliseconds. Apply wakes long polls if messages have become receivable.
 func (m *machine) Apply(now int64, operations [][]byte) []any {
 	s := (*Slot)(m)
-	s.awaitStore() // backpressure, if too many spilled messages wait for the disk
+	s.keeper.AwaitDisk() // backpressure, if too many spilled messages wait for the disk
 	results, woken := s.apply(now, operations)
 	for _, w := range woken {
 		w.wakeUp()
@@ -47,15 +48,12 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 
 	// Wake the background tasks that have new work: moves to other queues, schedules, and segments to write to disk.
 	if mayHaveMoves && s.state.HasMoves() {
-		signal(s.movesWake)
+		s.moves.Wake()
 	}
 	if !hadSchedules && s.state.HasSchedules() {
-		signal(s.schedulesWake)
+		s.schedulesWake.Notify()
 	}
-	if bytes := s.state.ClosedSegmentBytes(); bytes > 0 {
-		s.closedBytes.Store(bytes)
-		signal(s.storeWake)
-	}
+	s.keeper.WriteSoon()
 	woken = s.wakeDirty(now)
 	s.sizeStale = true
 	s.computeSizeIfDue()
@@ -86,7 +84,7 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		}
 	}
 	if configures || command.Kind == queue.KindDrop || result.Code == queue.Misrouted {
-		s.continueSplit(s.state.SplitParent(command))
+		s.splits.continueIfWaiting(s.state.SplitParent(command))
 	}
 	switch command.Kind {
 	case queue.KindSend, queue.KindTransfer:
@@ -95,18 +93,18 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 			s.waits.markDirty(reader)
 		}
 	case queue.KindSkip: // the slot continues after a disaster, and may have lost the Raft entries of migrations
-		s.unconfirmedSince = s.host.Clock.Now()
+		s.migrants.unconfirmedSince = s.host.Clock.Now()
 		s.afterMigrationStep()
 	case queue.KindOpenGap:
 		s.waits.markAllDirty()
-		signal(s.expiryWake)
+		s.expiryWake.Notify()
 	case queue.KindReserve:
-		signal(s.reservations.wake)
+		s.reservations.Wake()
 	case queue.KindMigrate:
 		s.afterMigrationStep()
 	case queue.KindImport:
-		s.importing.Store(true)
-		signal(s.migrantsWake)
+		s.migrants.importing.Store(true)
+		s.migrants.wake.Notify()
 	case queue.KindReceive, queue.KindMoveTask, queue.KindConfigure:
 		// Reload spilled messages if few are left in memory.
 		//
@@ -115,14 +113,14 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		// messages from the log, and these would overtake the older ones.
 		configuresReader := configures && command.Settings.Log.Queue != 0
 		if !configuresReader {
-			s.requestReload(command.Partition)
+			s.backlog.requestReload(command.Partition)
 		}
 		// Misrouted means that the partition does not serve here. The leader can remove two of the causes.
 		if result.Code == queue.Misrouted {
 			// The partition may not be split off yet, because its parent must first reload its spilled messages.
-			s.requestReload(s.state.SplitParent(command))
+			s.backlog.requestReload(s.state.SplitParent(command))
 			// Or the partition may be new, and wait for the catalog to confirm that it belongs here.
-			signal(s.migrantsWake)
+			s.migrants.wake.Notify()
 		}
 	}
 }
@@ -131,7 +129,7 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 // that looks after such partitions.
 func (s *Slot) afterMigrationStep() {
 	s.waits.markAllDirty()
-	signal(s.migrantsWake)
+	s.migrants.wake.Notify()
 }
 
 // mayStartMove reports whether a command should wake the task that moves messages to other queues. That is the case for
@@ -161,8 +159,17 @@ func (m *machine) Snapshot() (replication.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	captured, err := m.state.Snapshot()
-	return snapshot{Snapshot: captured, store: m.store}, err // the snapshot refers to spilled messages in the store
+	return snapshot{Snapshot: captured, keeper: m.keeper}, err
 }
+
+// snapshot is a replication.Snapshot that refers to segments on disk.
+type snapshot struct {
+	*queue.Snapshot
+	keeper *segmentkeeper.Keeper
+}
+
+// Store makes these segments durable.
+func (s snapshot) Store() error { return s.keeper.WriteForSnapshot(s.Segments()) }
 
 // Restore replaces the state by a snapshot. It wakes no long polls: they soon learn that another host is the leader.
 func (m *machine) Restore(r io.Reader) error {
@@ -176,10 +183,10 @@ func (m *machine) Restore(r io.Reader) error {
 	s := (*Slot)(m)
 	s.history.Miss(s.state.NowMs())
 	s.computeSize()
-	s.markInstalled() // for the prefetch that has copied this snapshot's segments (spill_install.go)
-	signal(s.migrantsWake)
-	signal(s.schedulesWake)
-	signal(s.reservations.wake)
+	s.keeper.MarkInstalled()
+	s.migrants.wake.Notify()
+	s.schedulesWake.Notify()
+	s.reservations.Wake()
 	return nil
 }
 

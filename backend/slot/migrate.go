@@ -59,7 +59,15 @@ const (
 	residentBytesMax = 32 << 20
 )
 
-// outgoingMigration is a migration that this host executes. Slot.mu guards progress and err.
+// migrations is the part of a slot that takes partitions to other slots.
+type migrations struct {
+	*core
+	backlog *backlog
+	// outgoing has the migrations that this host executes, and some that have ended. mu guards it.
+	outgoing map[queue.PartitionID]*outgoingMigration
+}
+
+// outgoingMigration is a migration that this host executes. The slot's mu guards progress and err.
 type outgoingMigration struct {
 	backend.Migration
 	progress backend.Progress
@@ -78,7 +86,7 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	if !s.replica.IsLeader() {
 		return backend.Progress{}, replication.ErrNotLeader
 	}
-	out := s.startMigration(m)
+	out := s.migrations.start(m)
 	timer := s.host.Clock.NewTimer(progressWait)
 	defer timer.Stop()
 	select {
@@ -91,30 +99,30 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	return out.progress, out.err
 }
 
-// startMigration returns this host's record of a migration. If there is none, it starts the migration, unless the
-// replicated state shows that an earlier attempt has already decided the outcome.
-func (s *Slot) startMigration(m backend.Migration) *outgoingMigration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if known := s.outgoing[m.Partition]; known != nil && known.Migration == m {
+// start returns this host's record of a migration. If there is none, it starts the migration, unless the replicated
+// state shows that an earlier attempt has already decided the outcome.
+func (ms *migrations) start(m backend.Migration) *outgoingMigration {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if known := ms.outgoing[m.Partition]; known != nil && known.Migration == m {
 		return known
 	}
 	out := &outgoingMigration{Migration: m, ended: make(chan struct{})}
-	maps.DeleteFunc(s.outgoing, func(_ queue.PartitionID, old *outgoingMigration) bool { return !old.isRunning() })
-	s.outgoing[m.Partition] = out
+	maps.DeleteFunc(ms.outgoing, func(_ queue.PartitionID, old *outgoingMigration) bool { return !old.isRunning() })
+	ms.outgoing[m.Partition] = out
 
-	state := s.migrantState(m)
+	state := migrantState(ms.state, m)
 	switch {
 	case state == queue.Released:
 		out.progress.State = backend.Left
 	case state != notFrozen: // a former leader has frozen the partition, but has not released it
 		out.progress = backend.Progress{State: backend.Aborted,
 			Text: "the slot lost its leader while the partition was paused"}
-	case s.state.LastMigration(m.Partition) >= m.Number: // this migration or a later one has already ended here
+	case ms.state.LastMigration(m.Partition) >= m.Number: // this migration or a later one has already ended here
 		out.progress = backend.Progress{State: backend.Aborted, Text: "it was aborted earlier"}
 	default:
-		run := func(ctx context.Context) { s.runMigration(ctx, out) }
-		if s.tasks.Go(fmt.Sprintf("slot %d migrates a partition", s.number), run) {
+		run := func(ctx context.Context) { ms.execute(ctx, out) }
+		if ms.tasks.Go(fmt.Sprintf("slot %d migrates a partition", ms.number), run) {
 			return out
 		}
 	}
@@ -127,9 +135,9 @@ func (s *Slot) startMigration(m backend.Migration) *outgoingMigration {
 const notFrozen queue.MigrantState = 0
 
 // migrantState returns the state in which the migration m has left its partition in this slot: queue.Frozen,
-// queue.Released or notFrozen, for example. The caller holds mu.
-func (s *Slot) migrantState(m backend.Migration) queue.MigrantState {
-	for _, known := range s.state.Migrants() {
+// queue.Released or notFrozen, for example. The caller holds the lock of state.
+func migrantState(state *queue.State, m backend.Migration) queue.MigrantState {
+	for _, known := range state.Migrants() {
 		if known.Unit == m.Partition && known.Migration == m.Number {
 			return known.State
 		}
@@ -137,15 +145,23 @@ func (s *Slot) migrantState(m backend.Migration) queue.MigrantState {
 	return notFrozen
 }
 
-// runMigration executes a migration, and records its outcome in out.
-func (s *Slot) runMigration(ctx context.Context, out *outgoingMigration) {
-	began := s.host.Clock.Now()
-	frozenFor, err := s.export(ctx, out)
-	if errors.Is(err, replication.ErrNotLeader) || (err != nil && !s.replica.IsLeader()) {
-		s.leaveToNextLeader(out, err)
+// execute runs the steps of a migration, and records its outcome in out.
+func (ms *migrations) execute(ctx context.Context, out *outgoingMigration) {
+	began := ms.host.Clock.Now()
+	steps := &export{
+		core:          ms.core,
+		Migration:     out.Migration,
+		backlog:       ms.backlog,
+		progress:      &out.progress,
+		sent:          map[queue.SegmentID]bool{},
+		diskWaitsLeft: int(slowDiskWaitMax / retryPause),
+	}
+	frozenFor, err := steps.run(ctx)
+	if errors.Is(err, replication.ErrNotLeader) || (err != nil && !ms.replica.IsLeader()) {
+		ms.leaveToNextLeader(out, err)
 		return
 	}
-	took := node.Since(s.host.Clock, began)
+	took := node.Since(ms.host.Clock, began)
 	var progress backend.Progress
 	if err == nil {
 		progress = backend.Progress{State: backend.Left,
@@ -153,83 +169,93 @@ func (s *Slot) runMigration(ctx context.Context, out *outgoingMigration) {
 	} else {
 		progress = backend.Progress{State: backend.Aborted, Text: err.Error()}
 	}
-	s.host.Log.Info("a migration has ended in the source slot", "slot", s.number, "partition",
+	ms.host.Log.Info("a migration has ended in the source slot", "slot", ms.number, "partition",
 		out.Partition.String(), "to", out.To, "migration", out.Number, "left", err == nil, "detail", progress.Text)
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
 	out.progress = progress
 	close(out.ended)
 }
 
 // leaveToNextLeader forgets a migration, as a crash would. The next leader, which may be this host, starts it again.
-func (s *Slot) leaveToNextLeader(out *outgoingMigration, cause error) {
-	s.host.Log.Info("a migration is left to the next leader of the slot", "slot", s.number, "partition",
+func (ms *migrations) leaveToNextLeader(out *outgoingMigration, cause error) {
+	ms.host.Log.Info("a migration is left to the next leader of the slot", "slot", ms.number, "partition",
 		out.Partition.String(), "to", out.To, "migration", out.Number, "cause", cause)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.outgoing[out.Partition] == out {
-		delete(s.outgoing, out.Partition)
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.outgoing[out.Partition] == out {
+		delete(ms.outgoing, out.Partition)
 	}
 	out.err = replication.ErrNotLeader
 	close(out.ended)
 }
 
-// export executes all five steps. It returns for how long the partition was frozen until its release.
-func (s *Slot) export(ctx context.Context, out *outgoingMigration) (frozenFor time.Duration, err error) {
-	diskWaitsLeft := int(slowDiskWaitMax / retryPause) // steps 1 and 2 share this allowance
-	if err := s.prepareExport(ctx, out, &diskWaitsLeft); err != nil {
+// export is the state of the task that executes the steps of one migration.
+type export struct {
+	*core
+	backend.Migration
+	backlog *backlog
+	// progress is that of the outgoingMigration.
+	progress *backend.Progress
+	// sent has the segments that the new slot has got.
+	sent map[queue.SegmentID]bool
+	// diskWaitsLeft is how often steps 1 and 2 together may still wait for a slow disk.
+	diskWaitsLeft int
+}
+
+// run executes all five steps. It returns for how long the partition was frozen until its release.
+func (e *export) run(ctx context.Context) (frozenFor time.Duration, err error) {
+	if err := e.prepare(ctx); err != nil {
 		return 0, err
 	}
-	if err := s.checkResidentSize(out); err != nil {
+	if err := e.checkResidentSize(); err != nil {
 		return 0, err // before gigabytes are copied for nothing
 	}
-	sent := map[queue.SegmentID]bool{}
-	if err := s.copyWhileServing(ctx, out, sent, diskWaitsLeft); err != nil {
+	if err := e.copyWhileServing(ctx); err != nil {
 		return 0, err
 	}
-	if err := s.checkResidentSize(out); err != nil {
+	if err := e.checkResidentSize(); err != nil {
 		return 0, err
 	}
 
-	if err := s.freeze(ctx, out); err != nil {
+	if err := e.freeze(ctx); err != nil {
 		return 0, err
 	}
-	frozenAt := s.host.Clock.Now()
+	frozenAt := e.host.Clock.Now()
 	frozenCtx, cancel := context.WithTimeout(ctx, frozenMax)
 	defer cancel()
-	err = s.sendResidentState(frozenCtx, out, sent)
+	err = e.sendResidentState(frozenCtx)
 	if err == nil {
-		err = s.release(frozenCtx, out)
+		err = e.release(frozenCtx)
 	}
 	if err != nil {
 		// Step 4 or 5 has failed, so unfreeze the partition. But the Release may have taken effect in spite of the error. In
 		// that case Unfreeze does nothing, the state is Released, and the export has succeeded.
-		_, unfreezeErr := s.proposeStep(ctx, out.Partition, queue.Migrate{Step: queue.Unfreeze, Migration: out.Number})
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if unfreezeErr != nil || s.migrantState(out.Migration) != queue.Released {
+		_, unfreezeErr := e.proposeStep(ctx, e.Partition, queue.Migrate{Step: queue.Unfreeze, Migration: e.Number})
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if unfreezeErr != nil || migrantState(e.state, e.Migration) != queue.Released {
 			return 0, err
 		}
 	}
-	return node.Since(s.host.Clock, frozenAt), nil
+	return node.Since(e.host.Clock, frozenAt), nil
 }
 
-// prepareExport is step 1. It gives the partition its latest settings, which creates it if it has never been used, and
+// prepare is step 1. It gives the partition its latest settings, which creates it if it has never been used, and
 // announces it to the new slot. Then it spills a long backlog, so that little must be copied while the partition is
-// frozen. Each wait for the disk decrements diskWaitsLeft.
-func (s *Slot) prepareExport(ctx context.Context, out *outgoingMigration, diskWaitsLeft *int) error {
-	if err := s.Refresh(ctx, out.Partition, out.Account, out.Name); err != nil {
+// frozen.
+func (e *export) prepare(ctx context.Context) error {
+	if err := e.Refresh(ctx, e.Partition, e.Account, e.Name); err != nil {
 		return err
 	}
-	announcement := queue.Import{Migration: out.Number} // an import without data
-	if err := s.sendImport(ctx, out, announcement); err != nil {
+	announcement := queue.Import{Migration: e.Number} // an import without data
+	if err := e.sendImport(ctx, announcement); err != nil {
 		return err
 	}
 
-	limitsOf := func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) { return s.exportLimits(out, id, nowMs) }
-	for ; *diskWaitsLeft > 0; *diskWaitsLeft-- {
-		interrupted, err := s.spillToLimits(ctx, spillRoundsMax, limitsOf)
-		if !s.replica.IsLeader() {
+	for ; e.diskWaitsLeft > 0; e.diskWaitsLeft-- {
+		interrupted, err := e.backlog.spillToLimits(ctx, spillRoundsMax, e.spillLimits)
+		if !e.replica.IsLeader() {
 			return replication.ErrNotLeader
 		}
 		if err != nil {
@@ -237,62 +263,46 @@ func (s *Slot) prepareExport(ctx context.Context, out *outgoingMigration, diskWa
 		}
 		// Spilling is interrupted if the disk is slow. The loop then waits and tries again, unless the resident state is
 		// already small. Step 2 accepts lastRoundBytes for its last round, so that size counts as small here too.
-		if !interrupted || s.residentSize(out) <= lastRoundBytes {
+		if !interrupted || e.residentSize() <= lastRoundBytes {
 			return nil
 		}
-		if err := node.Wait(ctx, s.host.Clock, retryPause); err != nil {
+		if err := node.Wait(ctx, e.host.Clock, retryPause); err != nil {
 			return err
 		}
 	}
 	return nil // checkResidentSize decides whether enough was spilled
 }
 
-// exportLimits returns how much a partition may keep in memory during step 1. mustSpill is false if the partition does
+// spillLimits returns how much a partition may keep in memory during step 1. mustSpill is false if the partition does
 // not migrate, or is small enough already. The caller holds mu.
-func (s *Slot) exportLimits(out *outgoingMigration, id queue.PartitionID,
-	nowMs int64) (limits queue.Keep, mustSpill bool) {
+func (e *export) spillLimits(id queue.PartitionID, nowMs int64) (limits queue.Keep, mustSpill bool) {
 	// A unit has the partitions that migrate together: a message log migrates with its consumer groups.
-	_, migrates := slices.BinarySearchFunc(s.state.UnitMembers(out.Partition), id, queue.PartitionID.Compare)
-	limits = s.keepLimits(id, nowMs, keptMessages, keptBodyBytes)
+	_, migrates := slices.BinarySearchFunc(e.state.UnitMembers(e.Partition), id, queue.PartitionID.Compare)
+	limits = e.backlog.keepLimits(id, nowMs, keptMessages, keptBodyBytes)
 	if !migrates {
 		return limits, false
 	}
-	isSmallEnough := s.state.ResidentMemory(id) <= keptBodyBytes/2
+	isSmallEnough := e.state.ResidentMemory(id) <= keptBodyBytes/2
 	return limits, !isSmallEnough
 }
 
-// Refresh gives a partition of this slot the latest settings from the catalog. account and name identify its queue.
-func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) error {
-	location, err := s.migrator.Locate(ctx, id, account, name)
-	if err != nil {
-		return err
-	}
-	if location.Configure == nil || location.Slot != s.number { // the queue is deleted, or the partition has left
-		return errors.New("the catalog has since placed the partition elsewhere")
-	}
-	_, err = s.replica.Propose(ctx, location.Configure.Encode())
-	return err
-}
-
-// copyWhileServing is step 2. Each round copies the segments that were created during the previous round, and adds them
-// to sent.
-func (s *Slot) copyWhileServing(ctx context.Context, out *outgoingMigration, sent map[queue.SegmentID]bool,
-	diskWaitsLeft int) error {
+// copyWhileServing is step 2. Each round copies the segments that were created during the previous round.
+func (e *export) copyWhileServing(ctx context.Context) error {
 	for range copyRoundsMax {
 		// Wait for a slow disk to recover. The partition will be frozen for several commits, and on a slow disk these
 		// take longer than the deadline of a client's request.
-		for ; diskWaitsLeft > 0 && s.replica.IsDiskSlow(); diskWaitsLeft-- {
-			if err := node.Wait(ctx, s.host.Clock, retryPause); err != nil {
+		for ; e.diskWaitsLeft > 0 && e.replica.IsDiskSlow(); e.diskWaitsLeft-- {
+			if err := node.Wait(ctx, e.host.Clock, retryPause); err != nil {
 				return err
 			}
 		}
-		if err := s.checkTargetMemory(ctx, out); err != nil {
+		if err := e.checkTargetMemory(ctx); err != nil {
 			return err
 		}
-		s.mu.Lock()
-		segments := s.state.UnitSegments(out.Partition)
-		s.mu.Unlock()
-		copiedBytes, err := s.sendSegments(ctx, out, segments, sent)
+		e.mu.Lock()
+		segments := e.state.UnitSegments(e.Partition)
+		e.mu.Unlock()
+		copiedBytes, err := e.sendSegments(ctx, segments)
 		if err != nil {
 			return err
 		}
@@ -305,44 +315,44 @@ func (s *Slot) copyWhileServing(ctx context.Context, out *outgoingMigration, sen
 
 // checkTargetMemory returns an error if a host of the new slot has no memory for the partition's resident state. It
 // asks with an Import that has no data, but says how much memory is needed.
-func (s *Slot) checkTargetMemory(ctx context.Context, out *outgoingMigration) error {
-	s.mu.Lock()
-	resident := s.state.ResidentTotals(out.Partition)
-	s.mu.Unlock()
-	return s.sendImport(ctx, out, queue.Import{Migration: out.Number, Memory: resident.Memory})
+func (e *export) checkTargetMemory(ctx context.Context) error {
+	e.mu.Lock()
+	resident := e.state.ResidentTotals(e.Partition)
+	e.mu.Unlock()
+	return e.sendImport(ctx, queue.Import{Migration: e.Number, Memory: resident.Memory})
 }
 
 // checkResidentSize returns an error if the resident state is too large to be copied while the partition is frozen.
-func (s *Slot) checkResidentSize(out *outgoingMigration) error {
-	if size := s.residentSize(out); size > residentBytesMax {
+func (e *export) checkResidentSize() error {
+	if size := e.residentSize(); size > residentBytesMax {
 		return fmt.Errorf("besides its stored messages it has about %d MB, and would be unavailable for too long", size>>20)
 	}
 	return nil
 }
 
 // residentSize returns the encoded size of the partition without its segments.
-func (s *Slot) residentSize(out *outgoingMigration) int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.ResidentTotals(out.Partition).Encoded
+func (e *export) residentSize() int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.state.ResidentTotals(e.Partition).Encoded
 }
 
 // freeze is step 3. While a backup captures the slots, the step is rejected with MovesPaused, and freeze retries it.
-func (s *Slot) freeze(ctx context.Context, out *outgoingMigration) error {
+func (e *export) freeze(ctx context.Context) error {
 	for {
-		code, err := s.proposeStep(ctx, out.Partition, queue.Migrate{Step: queue.Freeze, Migration: out.Number})
+		code, err := e.proposeStep(ctx, e.Partition, queue.Migrate{Step: queue.Freeze, Migration: e.Number})
 		if err != nil || code == queue.OK {
 			return err
 		}
-		if code != queue.MovesPaused || node.Wait(ctx, s.host.Clock, retryPause) != nil {
+		if code != queue.MovesPaused || node.Wait(ctx, e.host.Clock, retryPause) != nil {
 			return fmt.Errorf("the partition cannot be paused: %v", code)
 		}
 	}
 }
 
 // release is step 5. It fails if the partition has been unfrozen meanwhile, because frozenMax has passed.
-func (s *Slot) release(ctx context.Context, out *outgoingMigration) error {
-	code, err := s.proposeStep(ctx, out.Partition, queue.Migrate{Step: queue.Release, Migration: out.Number})
+func (e *export) release(ctx context.Context) error {
+	code, err := e.proposeStep(ctx, e.Partition, queue.Migrate{Step: queue.Release, Migration: e.Number})
 	if err == nil && code != queue.OK {
 		return errors.New("the partition was paused for too long")
 	}
@@ -350,11 +360,24 @@ func (s *Slot) release(ctx context.Context, out *outgoingMigration) error {
 }
 
 // proposeStep proposes a KindMigrate command in this slot, and returns its result code.
-func (s *Slot) proposeStep(ctx context.Context, id queue.PartitionID, step queue.Migrate) (queue.Code, error) {
+func (c *core) proposeStep(ctx context.Context, id queue.PartitionID, step queue.Migrate) (queue.Code, error) {
 	command := queue.Command{Partition: id, Kind: queue.KindMigrate, Migrate: &step}
-	result, err := s.replica.Propose(ctx, command.Encode())
+	result, err := c.replica.Propose(ctx, command.Encode())
 	if err != nil {
 		return 0, err
 	}
 	return result.(*queue.Result).Code, nil
+}
+
+// Refresh gives a partition of this slot the latest settings from the catalog. account and name identify its queue.
+func (c *core) Refresh(ctx context.Context, id queue.PartitionID, account, name string) error {
+	location, err := c.migrator.Locate(ctx, id, account, name)
+	if err != nil {
+		return err
+	}
+	if location.Configure == nil || location.Slot != c.number { // the queue is deleted, or the partition has left
+		return errors.New("the catalog has since placed the partition elsewhere")
+	}
+	_, err = c.replica.Propose(ctx, location.Configure.Encode())
+	return err
 }

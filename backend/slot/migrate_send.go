@@ -27,13 +27,11 @@ const (
 	partBytes = 128 << 10
 )
 
-// sendSegments sends the segments that have not been sent yet, and returns their total size. The map sent has the IDs
-// of all segments that this migration has sent, and sendSegments updates it.
-func (s *Slot) sendSegments(ctx context.Context, out *outgoingMigration, segments queue.SegmentLists,
-	sent map[queue.SegmentID]bool) (totalBytes int64, err error) {
+// sendSegments sends the segments that have not been sent yet, and returns their total size.
+func (e *export) sendSegments(ctx context.Context, segments queue.SegmentLists) (totalBytes int64, err error) {
 	var unsent []queue.Segment
 	for segment := range segments.All() {
-		if !sent[segment.ID] {
+		if !e.sent[segment.ID] {
 			unsent = append(unsent, segment)
 			totalBytes += int64(segment.Size)
 		}
@@ -41,35 +39,37 @@ func (s *Slot) sendSegments(ctx context.Context, out *outgoingMigration, segment
 	// While the partition still serves, each command asks the new slot to reserve disk space for the remaining segments.
 	// Once the partition is frozen, the commands no longer ask. By then the new slot has admitted the partition. And a
 	// frozen partition is unavailable to clients, so it must not wait for disk space.
-	s.mu.Lock()
-	reservesSpace := s.migrantState(out.Migration) == notFrozen
-	s.mu.Unlock()
+	e.mu.Lock()
+	reservesSpace := migrantState(e.state, e.Migration) == notFrozen
+	e.mu.Unlock()
 
 	bytesLeft := totalBytes
 	for batch := range slices.Chunk(unsent, importsInFlightMax) {
-		payload := queue.Import{Migration: out.Number}
+		payload := queue.Import{Migration: e.Number}
 		if reservesSpace {
 			payload.Disk = bytesLeft
 		}
-		if err := s.sendConcurrently(ctx, out, batch, payload); err != nil {
+		if err := e.sendConcurrently(ctx, batch, payload); err != nil {
 			return 0, err
 		}
 		for i := range batch {
-			sent[batch[i].ID] = true
+			e.sent[batch[i].ID] = true
 			bytesLeft -= int64(batch[i].Size)
 		}
-		s.setProgressText(out, fmt.Sprintf("%d segments of stored messages are copied", len(sent)))
+		e.mu.Lock()
+		e.progress.Text = fmt.Sprintf("%d segments of stored messages are copied", len(e.sent))
+		e.mu.Unlock()
 	}
 	return totalBytes, nil
 }
 
 // sendConcurrently calls sendSegment for all segments at once, and waits for them. It returns the first error.
-func (s *Slot) sendConcurrently(ctx context.Context, out *outgoingMigration, segments []queue.Segment,
+func (e *export) sendConcurrently(ctx context.Context, segments []queue.Segment,
 	payload queue.Import) (firstErr error) {
 	results := make(chan error, len(segments))
 	for i := range segments {
-		send := func(context.Context) { results <- s.sendSegment(ctx, out, &segments[i], payload) }
-		if !s.tasks.Go("send a segment", send) {
+		send := func(context.Context) { results <- e.sendSegment(ctx, &segments[i], payload) }
+		if !e.tasks.Go("send a segment", send) {
 			results <- context.Canceled
 		}
 	}
@@ -83,34 +83,26 @@ func (s *Slot) sendConcurrently(ctx context.Context, out *outgoingMigration, seg
 
 // sendSegment adds one segment to payload, and sends it. If this host cannot read the segment, it fetches it from a
 // peer. It sends nothing if the segment is gone, because consumers have reached it meanwhile.
-func (s *Slot) sendSegment(ctx context.Context, out *outgoingMigration, segment *queue.Segment,
-	payload queue.Import) error {
-	records, err := s.readUnlessConsumed(ctx, segment)
+func (e *export) sendSegment(ctx context.Context, segment *queue.Segment, payload queue.Import) error {
+	records, err := e.keeper.ReadIfNeeded(ctx, segment)
 	if err != nil || records == nil {
 		return err
 	}
 	payload.Segment = queue.Segment{ID: segment.ID, Sum: segment.Sum}
 	payload.Data = records
-	return s.sendImport(ctx, out, payload)
-}
-
-// setProgressText sets the description of a running migration that operators see.
-func (s *Slot) setProgressText(out *outgoingMigration, text string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out.progress.Text = text
+	return e.sendImport(ctx, payload)
 }
 
 // sendResidentState completes the copy of a frozen partition. It sends the segments that have not been sent yet, and
 // then the snapshot.
-func (s *Slot) sendResidentState(ctx context.Context, out *outgoingMigration, sent map[queue.SegmentID]bool) error {
-	s.mu.Lock()
-	frozen := s.state.UnitSnapshot(out.Partition, out.Number)
-	s.mu.Unlock()
+func (e *export) sendResidentState(ctx context.Context) error {
+	e.mu.Lock()
+	frozen := e.state.UnitSnapshot(e.Partition, e.Number)
+	e.mu.Unlock()
 	if frozen == nil { // the partition has been unfrozen meanwhile
 		return errors.New("the partition is no longer paused")
 	}
-	if _, err := s.sendSegments(ctx, out, frozen.Segments(), sent); err != nil {
+	if _, err := e.sendSegments(ctx, frozen.Segments()); err != nil {
 		return err
 	}
 
@@ -119,8 +111,8 @@ func (s *Slot) sendResidentState(ctx context.Context, out *outgoingMigration, se
 		return err
 	}
 	frozen.Release() // frees the snapshot's memory
-	for _, part := range queue.ImportCommands(out.Number, encoded.Bytes(), partBytes) {
-		if err := s.sendImport(ctx, out, part); err != nil {
+	for _, part := range queue.ImportCommands(e.Number, encoded.Bytes(), partBytes) {
+		if err := e.sendImport(ctx, part); err != nil {
 			return err
 		}
 	}
@@ -129,22 +121,22 @@ func (s *Slot) sendResidentState(ctx context.Context, out *outgoingMigration, se
 
 // sendImport executes one KindImport command in the new slot. It retries while that slot is unavailable or paused for a
 // backup. It stops if this host loses the leadership, because the next leader sends everything again.
-func (s *Slot) sendImport(ctx context.Context, out *outgoingMigration, payload queue.Import) error {
+func (e *export) sendImport(ctx context.Context, payload queue.Import) error {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	for s.replica.IsLeader() {
-		command := &queue.Command{Partition: out.Partition, Kind: queue.KindImport, Import: &payload}
-		result, err := s.migrator.Do(ctx, out.To, command)
+	for e.replica.IsLeader() {
+		command := &queue.Command{Partition: e.Partition, Kind: queue.KindImport, Import: &payload}
+		result, err := e.migrator.Do(ctx, e.To, command)
 		var retryable bool
 		switch {
 		case err != nil:
 			retryable = errors.Is(err, backend.ErrUnavailable)
-			err = fmt.Errorf("slot %d rejected the partition: %w", out.To, err)
+			err = fmt.Errorf("slot %d rejected the partition: %w", e.To, err)
 		case result.Code != queue.OK:
 			retryable = result.Code == queue.MovesPaused
-			err = fmt.Errorf("slot %d rejected the partition: %v", out.To, result.Code)
+			err = fmt.Errorf("slot %d rejected the partition: %v", e.To, result.Code)
 		}
-		if !retryable || node.Wait(ctx, s.host.Clock, retryPause) != nil {
+		if !retryable || node.Wait(ctx, e.host.Clock, retryPause) != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ func (s *Slot) maintainOnce(t *testing.T, catalog locator) int {
 	}
 	s.migrator = catalog // the slot has started without one, so nothing else uses it
 	for _, m := range migrants() {
-		require.ErrorIs(t, s.maintainMigrant(t.Context(), &m), catalog.err)
+		require.ErrorIs(t, s.migrants.maintain(t.Context(), &m), catalog.err)
 	}
 	return len(migrants())
 }
@@ -87,10 +87,10 @@ func TestTheCatalogDecidesOnUnconfirmedPartitions(t *testing.T) {
 		s.migrator = elsewhere
 		long := queue.Migrant{Unit: partition, Migration: 1, State: queue.Unconfirmed,
 			SinceMs: s.replica.NowMs() - 2*unconfirmedKeep.Milliseconds()} // the slot had no leader for two days
-		require.NoError(t, s.maintainMigrant(t.Context(), &long))
+		require.NoError(t, s.migrants.maintain(t.Context(), &long))
 		require.Equal(t, 1, s.maintainOnce(t, elsewhere))
 		s.mu.Lock()
-		s.unconfirmedSince = s.unconfirmedSince.Add(-unconfirmedKeep)
+		s.migrants.unconfirmedSince = s.migrants.unconfirmedSince.Add(-unconfirmedKeep)
 		s.mu.Unlock()
 		require.Zero(t, s.maintainOnce(t, elsewhere))
 		require.Equal(t, queue.Misrouted, s.do(t, configure(&old)).Code)
@@ -123,7 +123,7 @@ func TestAnUnavailableShardStallsNoOtherMigrant(t *testing.T) {
 		}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSkip}).Code)
 		s.migrator = shardedCatalog{settings: settings, down: down}
-		s.tasks.Go("migrants", s.runMigrants)
+		s.tasks.Go("migrants", s.migrants.run)
 		time.Sleep(2 * migrantInterval)
 		receive := queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}
 		require.Equal(t, queue.OK, s.doAt(t, healthy, receive).Code)
@@ -195,7 +195,7 @@ func TestAPartitionServesIfTheOtherSlotHasNoRoom(t *testing.T) {
 		send := queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("a")}}}
 		s.do(t, configure)
 		s.do(t, send)
-		d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
+		d := s.migrations.start(backend.Migration{Number: 1, Partition: partition, To: 1})
 		for range 2 * importTimeout / time.Second {
 			time.Sleep(time.Second)
 			require.Equal(t, queue.OK, s.do(t, send).Code)
@@ -219,7 +219,7 @@ func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 				}
 				return nil
 			})
-			d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
+			d := s.migrations.start(backend.Migration{Number: 1, Partition: partition, To: 1})
 			receive := queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}
 			for time.Sleep(time.Second); time.Since(began) < 2*slowDiskWaitMax; time.Sleep(time.Second) {
 				if s.do(t, receive).Code != queue.OK {
@@ -241,14 +241,15 @@ func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.
 			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
 		s.migrator = locator{Migrator: willingSlot{}, where: backend.Location{Configure: &configure}}
 		s.do(t, configure)
+		resume := s.stallSegmentWrites(t)
 		body := make([]byte, 256<<10)
 		for range residentBytesMax/len(body) + 8 {
 			s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: body}}})
 		}
-		s.storingBytes.Add(s.limits.Budget.Load().UnwrittenMax() / 2)
-		d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
+		d := s.migrations.start(backend.Migration{Number: 1, Partition: partition, To: 1})
 		time.Sleep(10 * time.Second)
-		s.storingBytes.Store(0)
+		require.True(t, s.keeper.HasWriteBacklog())
+		resume()
 		<-d.ended
 		require.Equal(t, backend.Left, d.progress.State, d.progress.Text)
 	})

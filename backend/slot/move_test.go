@@ -15,8 +15,10 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/node/health"
 	"chasqui/node/level"
-	"chasqui/node/replication"
 )
+
+// transferTimeout is the longest time that package moves gives a transfer.
+const transferTimeout = 10 * time.Second
 
 // nowhere is a Mover whose targets do not exist.
 type nowhere struct{}
@@ -94,32 +96,6 @@ func TestAMoveThatWaitsIsAProblem(t *testing.T) {
 		time.Sleep(2 * failedInterval)
 		require.EqualValues(t, 1, target.moved.Load())
 		require.Empty(t, s.host.Problems.Problems())
-	})
-}
-
-// The end of the move is in the log and not applied yet, as on a new leader that replays its log.
-func TestAFinishedMoveIsNotTransferredAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startWith(t, new(closed))
-		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
-		s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings})
-		s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("a")}}})
-		s.do(t, queue.Command{Kind: queue.KindMoveTask, SettingsVersion: 1, MoveTask: &queue.MoveTask{
-			Operation: queue.TaskStart, ID: queue.TaskID{1}, Target: queue.Target{Account: "1", Name: "q"}}})
-		time.Sleep(failedInterval / 2)
-		s.mu.Lock()
-		pending := s.state.PendingMoves()
-		s.mu.Unlock()
-		require.Len(t, pending, 1)
-
-		target := new(closed)
-		target.open.Store(true)
-		finish := queue.Command{Partition: partition, Kind: queue.KindFinishMoves,
-			FinishMoves: &queue.FinishMoves{Through: 1}}
-		s.replica.Submit(replication.Operation{Data: finish.Encode(), Done: func(any, error) {}})
-		newMover(s, target).runMoves(t.Context())
-		synctest.Wait()
-		require.Zero(t, target.moved.Load())
 	})
 }
 

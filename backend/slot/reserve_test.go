@@ -19,7 +19,12 @@ type busyQueue struct {
 	version uint64
 }
 
-const busyMessages = 30
+const (
+	busyMessages = 30
+	// busyReceives is how many receives within leaseTime make a partition busy.
+	busyReceives = 16
+	leaseTime    = queue.ReservationMs * time.Millisecond
+)
 
 // startBusy returns a queue whose leader has a reservation, and has delivered busyReceives messages.
 func startBusy(t *testing.T) *busyQueue {
@@ -47,7 +52,7 @@ func (q *busyQueue) receive(limit int) (messages []queue.Message, isEarly bool) 
 	c := &queue.Command{Partition: partition, SettingsVersion: q.version, Kind: queue.KindReceive,
 		Receive: &queue.Receive{Max: limit, VisibilityMs: 30_000}}
 	outcomes := make(outcomes, 1)
-	q.Receive(c, replication.Operation{Data: c.Encode(), MayOvertake: true, Done: outcomes.done})
+	q.reservations.Receive(c, replication.Operation{Data: c.Encode(), MayOvertake: true, Done: outcomes.done})
 	isEarly = len(outcomes) > 0
 	result := outcomes.await(q.t)
 	require.Nil(q.t, result.Forfeit)
@@ -57,7 +62,7 @@ func (q *busyQueue) receive(limit int) (messages []queue.Message, isEarly bool) 
 func (q *busyQueue) isReserved() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.reservations.held) > 0
+	return len(q.state.ReservedPartitions()) > 0
 }
 
 // requireRestUntouched receives the remaining messages. Each must be on its first attempt.
@@ -119,7 +124,13 @@ func TestAReleasedReservationCostsNoAttempt(t *testing.T) {
 func TestAnAbandonedReservationIsForfeitedWithoutAReceive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := startBusy(t)
-		q.withReservations(func(*completions) { clear(q.reservations.held) }) // a new leader holds none
+		time.Sleep(2 * leaseTime)
+		predecessor := queue.NewCursor(1)
+		q.mu.Lock()
+		reserve := q.state.Renew(partition, &predecessor, busyMessages, 30_000)
+		q.mu.Unlock()
+		q.do(t, queue.Command{Kind: queue.KindReserve, Reserve: reserve})
+		require.True(t, q.isReserved())
 		time.Sleep(leaseTime)
 		synctest.Wait()
 		q.mu.Lock()
@@ -188,14 +199,8 @@ func TestAHandoverWaitsForAReleaseThatAnotherCommandHasProposed(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			return nil
 		})
-		var cursor queue.Cursor
-		q.withReservations(func(done *completions) {
-			cursor = q.reservations.held[partition].cursor
-			q.revoke(partition, done)
-		})
+		require.True(t, q.reservations.ReleaseAll())
 		require.ErrorIs(t, q.replica.HandOver(t.Context(), ""), replication.ErrChanged, "it has no successor")
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		require.False(t, q.state.HasReservation(partition, &cursor))
+		require.False(t, q.isReserved())
 	})
 }

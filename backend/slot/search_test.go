@@ -19,7 +19,6 @@ import (
 	"chasqui/backend/segmentstore"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
-	"chasqui/node/replication"
 )
 
 // The search runs three replicas of a slot on small disks, in virtual time. In each round one host has drawn faults
@@ -160,11 +159,11 @@ func (r *search) isWhole(h *searchHost) bool {
 	}
 	after, whole := h.host, true
 	after.Disk = h.disk.CrashLosingEverythingUnsynced()
-	durable, err := segmentstore.Open(after, h.replicas.Dir(&replication.Config{GroupID: 1}), 0)
+	durable, err := segmentstore.Open(after, segmentsDir, 0)
 	require.NoError(r.t, err)
 	for segment := range h.stateSegments().All() {
 		if !durable.Complete(segment) {
-			_, _ = h.store.Get(&segment) // which stands in for the weekly scan
+			_, _ = h.keeper.Store().Get(&segment) // which stands in for the weekly scan
 			whole = false
 		}
 	}

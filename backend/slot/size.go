@@ -27,11 +27,11 @@ func (s *Slot) computeSize() {
 	s.sizeStale = false
 	s.unmeasuredBytes = 0
 	s.budgetSource.ReportChanges(totals.Memory, s.state.TakeHoldings)
-	s.budgetSource.ReportUnwritten(s.unwrittenBytes())
-	s.reportWaiting()
+	s.budgetSource.ReportUnwritten(s.keeper.UnwrittenBytes())
+	s.backlog.reportWaiting()
 	s.snapshotBytes.Store(totals.Encoded)
 	if totals.Longest > s.limits.ResidentMax || s.limits.Budget.Load().Crowded() {
-		signal(s.backlog.spillWake)
+		s.backlog.spillWake.Notify()
 	}
 }
 

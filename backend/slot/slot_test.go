@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/budget"
+	"chasqui/backend/moves"
 	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/level"
@@ -27,13 +28,13 @@ var partition = queue.PartitionID{Queue: 1}
 // startAlone starts a slot whose raft group has one host. It needs no network.
 func startAlone(t *testing.T) *Slot { return startWith(t, nil) }
 
-func startWith(t *testing.T, target Mover) *Slot {
+func startWith(t *testing.T, target moves.Mover) *Slot {
 	t.Helper()
 	return startLimited(t, target, 0)
 }
 
 // startLimited starts a slot with a limit of memory, 0 for none.
-func startLimited(t *testing.T, target Mover, memory int64) *Slot {
+func startLimited(t *testing.T, target moves.Mover, memory int64) *Slot {
 	t.Helper()
 	host := nodetest.RealHost(t)
 	host.Disk = memdisk.New()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentkeeper"
 	"chasqui/backend/segmentstore"
 )
 
@@ -32,15 +33,15 @@ func EvictedBytes(result *queue.Result) (bytes int) {
 func (s *Slot) ReadBodies(ctx context.Context, result *queue.Result) (*queue.Result, error) {
 	complete := *result
 	complete.Messages = slices.Clone(result.Messages)
-	err := s.newBodyReader(ctx).Read(segmentstore.LackingBodies(complete.Messages))
-	damaged, ok := errors.AsType[*damagedSegment](err)
+	err := s.keeper.ReadBodies(ctx, segmentstore.LackingBodies(complete.Messages))
+	damaged, ok := errors.AsType[*segmentkeeper.DamagedError](err)
 	if !ok {
 		return &complete, err
 	}
 
 	// No host has an intact copy of a segment. Warn operators, and block the partition.
-	s.reportLostSegment(&damaged.segment, err)
-	id := damaged.segment.ID
+	s.keeper.ReportLost(&damaged.Segment, err)
+	id := damaged.Segment.ID
 	s.mu.Lock()
 	s.backlog.lostBodies[id.Partition] = id
 	settings, _ := s.state.Settings(id.Partition)
@@ -59,46 +60,14 @@ func (s *Slot) ReadBodies(ctx context.Context, result *queue.Result) (*queue.Res
 
 // isBlockedByLostBodies reports whether a partition must deliver nothing, because ReadBodies has met a segment that no
 // host can read. It ends that state once the segment is repaired or gone. The caller holds mu.
-func (s *Slot) isBlockedByLostBodies(id queue.PartitionID) bool {
-	lost, wasBlocked := s.backlog.lostBodies[id]
+func (b *backlog) isBlockedByLostBodies(id queue.PartitionID) bool {
+	lost, wasBlocked := b.lostBodies[id]
 	if !wasBlocked {
 		return false
 	}
-	if segment, inUse := s.state.BodySegment(lost); inUse && !s.store.Has(&segment) {
+	if segment, inUse := b.state.BodySegment(lost); inUse && !b.keeper.Store().Has(&segment) {
 		return true
 	}
-	delete(s.backlog.lostBodies, id)
+	delete(b.lostBodies, id)
 	return false
-}
-
-// newBodyReader returns a reader for messages of the slot's current state.
-func (s *Slot) newBodyReader(ctx context.Context) segmentstore.BodyReader {
-	return segmentstore.BodyReader{
-		Store:       s.store,
-		FindSegment: s.bodySegment,
-		ReadCopies:  func(segment *queue.Segment) ([][]byte, error) { return copiesOf(s.readSegment(ctx, segment)) },
-	}
-}
-
-// copiesOf turns the results of readSegment into those of segmentstore.BodyReader.ReadCopies.
-func copiesOf(records []byte, err error) ([][]byte, error) {
-	if damaged, ok := errors.AsType[*damagedSegment](err); ok {
-		return damaged.copies, err
-	}
-	return [][]byte{records}, err
-}
-
-func (s *Slot) bodySegment(id queue.SegmentID) (queue.Segment, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.BodySegment(id)
-}
-
-// readSegment returns the verified records of a segment. If this host cannot read them, it fetches them from a peer.
-// The local copy is replaced later, by the repair task.
-func (s *Slot) readSegment(ctx context.Context, segment *queue.Segment) ([]byte, error) {
-	if records, err := s.recordsOf(segment); err == nil {
-		return records, nil
-	}
-	return s.fetchSegment(ctx, segment)
 }

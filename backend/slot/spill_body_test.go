@@ -44,7 +44,7 @@ func TestConsumersWaitForABodyThatNoHostCanRead(t *testing.T) {
 		require.Len(t, s.do(t, receiveEight).Messages, 7)
 		require.Equal(t, NoMessage, s.PredictReceive(&receiveEight), "further receives would make a dead letter")
 		require.Contains(t, s.host.Problems.Problems()[0].Text, "will block consumers that reach them")
-		lost, err := s.SalvageLost(t.Context(), partition, segment.ID.Number)
+		lost, err := s.keeper.SalvageLost(t.Context(), partition, segment.ID.Number)
 		require.NoError(t, err)
 		require.Len(t, lost[0].Found, 7)
 		s.Wait(t.Context(), partition, 1, 1, func(bool, error) {})

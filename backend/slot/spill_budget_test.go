@@ -28,10 +28,10 @@ func TestAPurgeFreesAShortDiskAlthoughQueuesShareFiles(t *testing.T) {
 		}
 		s.doAt(t, other, queue.Command{Kind: queue.KindPurge, SettingsVersion: 1})
 		time.Sleep(2 * sweepInterval)
-		require.Greater(t, s.store.Wasted(), int64(1<<20), "a disk with room is spared the writes")
+		require.Greater(t, s.keeper.Store().Wasted(), int64(1<<20), "a disk with room is spared the writes")
 		s.limits.Budget.SetHeadroom(0, 0)
 		time.Sleep(sweepInterval + time.Second)
-		require.Less(t, s.store.Wasted(), s.limits.FileBytes/8)
+		require.Less(t, s.keeper.Store().Wasted(), s.limits.FileBytes/8)
 		s.receiveAll(t, rounds*each)
 	})
 }
@@ -66,8 +66,8 @@ func TestAQueueAtItsLimitOfMessagesInFlightIsNamed(t *testing.T) {
 				Receive: &queue.Receive{Max: queue.BatchMax, VisibilityMs: 1000}})
 		}
 		s.computeSize()
-		require.Contains(t, s.describeInFlightLimit(nowMs), "/q has reached the limit of 120000 messages in flight")
-		require.Empty(t, s.describeInFlightLimit(nowMs+2000))
+		require.Contains(t, s.backlog.describeInFlightLimit(nowMs), "/q has reached the limit of 120000 messages in flight")
+		require.Empty(t, s.backlog.describeInFlightLimit(nowMs+2000))
 	})
 }
 
@@ -95,7 +95,7 @@ func TestAMigrationAsksForTheRoomOfItsSegments(t *testing.T) {
 		s.migrator = locator{Migrator: target, where: backend.Location{Configure: &configure}}
 		s.do(t, configure)
 		s.sendNumbers(t, 0, 200)
-		<-s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1}).ended
+		<-s.migrations.start(backend.Migration{Number: 1, Partition: partition, To: 1}).ended
 		require.Positive(t, target.brought)
 		require.Equal(t, target.brought, target.asked)
 	})

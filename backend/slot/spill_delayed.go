@@ -33,42 +33,41 @@ func (b *Backlog) shortLeadTime() time.Duration { return b.Ahead / 30 }
 // It polls several times within the short lead time, even if no segment is due soon. Segments that are already due can
 // appear at any time: after a restart, with a snapshot, or with a migration. A poll visits only the partitions that
 // have such segments.
-func (s *Slot) reloadDelayed(ctx context.Context) {
-	pause := min(s.limits.Ahead/4, max(s.limits.shortLeadTime()/4, 100*time.Millisecond))
-	for node.WaitAligned(ctx, s.host.Clock, pause) == nil {
-		for s.replica.IsLeader() && ctx.Err() == nil {
-			due := s.dueSegments()
+func (b *backlog) reloadDelayed(ctx context.Context) {
+	pause := min(b.limits.Ahead/4, max(b.limits.shortLeadTime()/4, 100*time.Millisecond))
+	for node.WaitAligned(ctx, b.host.Clock, pause) == nil {
+		for b.replica.IsLeader() && ctx.Err() == nil {
+			due := b.dueSegments()
 			if len(due) == 0 {
 				break
 			}
-			if err := s.proposeReloads(ctx, due); err != nil && ctx.Err() == nil {
-				s.host.Log.Warn("delayed messages could not be reloaded; trying again", "slot", s.number, "error", err)
-				_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
+			if err := b.proposeReloads(ctx, due); err != nil {
+				b.backOff(ctx, "delayed messages could not be reloaded; trying again", "error", err)
 				break
 			}
-			s.paceIfDiskIsFull(ctx)
+			b.paceIfDiskIsFull(ctx)
 		}
 	}
 }
 
 // dueSegments returns the segments that must be reloaded now.
-func (s *Slot) dueSegments() []queue.PendingReload {
-	nowMs := s.replica.NowMs()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (b *backlog) dueSegments() []queue.PendingReload {
+	nowMs := b.replica.NowMs()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 
 	latest := queue.DueTimes{
-		LongMs:  nowMs + s.limits.Ahead.Milliseconds(),
-		ShortMs: nowMs + s.limits.shortLeadTime().Milliseconds(),
+		LongMs:  nowMs + b.limits.Ahead.Milliseconds(),
+		ShortMs: nowMs + b.limits.shortLeadTime().Milliseconds(),
 	}
 	// reloadUntilMs returns the due time up to which a partition's messages should be in memory.
 	reloadUntilMs := func(id queue.PartitionID, shortDelays bool) int64 {
-		_, waitsForPeer := s.backlog.fetching[id]
+		_, waitsForPeer := b.fetching[id]
 		switch {
 		case waitsForPeer:
 			// This host is copying a missing segment of the partition from a peer. Reload nothing else until it has arrived.
 			return 0 // no message is due by this time
-		case !s.limits.Budget.Plan().HasSpareMemory(id.Queue, s.limits.SegmentMessages):
+		case !b.limits.Budget.Plan().HasSpareMemory(id.Queue, b.limits.SegmentMessages):
 			// Memory is short, so messages are reloaded only when they are due. They can then be spilled again, like any
 			// visible message.
 			return nowMs
@@ -77,13 +76,13 @@ func (s *Slot) dueSegments() []queue.PendingReload {
 		}
 		return latest.LongMs
 	}
-	due := s.state.DueSegments(latest, reloadUntilMs, s.mayReload, reloadsMax)
+	due := b.state.DueSegments(latest, reloadUntilMs, b.mayReload, reloadsMax)
 
 	// The list is ordered in passes. The first pass has the first segment of each partition, the second pass has the
 	// second segment of each, and so on. Within a pass, the partition IDs rise.
 	//
 	// Keep only as many segments as fit into the budget's step.
-	n := len(s.withinBudgetStep(due))
+	n := len(b.withinBudgetStep(due))
 	// Also keep the rest of the last pass, so that no partition waits for another one's burst.
 	for n < len(due) && due[n].Partition.Compare(due[n-1].Partition) > 0 {
 		n++

@@ -131,7 +131,7 @@ func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Text, "messages, due from 2000-01-01T")
 		require.NotContains(t, problems[0].Text, "consumers")
-		lost, _, err := s.ListLost(t.Context(), partition, 0)
+		lost, _, err := s.keeper.ListLost(t.Context(), partition, 0)
 		require.NoError(t, err)
 		require.Len(t, lost, 1)
 		require.Equal(t, damaged.ID.Number, lost[0].Segment)
@@ -189,7 +189,7 @@ func TestManyRemindersAtOnceDoNotFillTheMemory(t *testing.T) {
 
 func TestADelayedMessageThatSpillsIsNotReloadedAtOnce(t *testing.T) {
 	for _, ahead := range []time.Duration{time.Millisecond, 100 * time.Millisecond, time.Second, time.Minute} {
-		s := &Slot{limits: Backlog{Ahead: ahead}}
+		s := &backlog{core: &core{limits: Backlog{Ahead: ahead}}}
 		for nowMs := range int64(1000) {
 			// queue.State.DueSegments compares seconds.
 			keep := s.keepLimits(queue.PartitionID{}, nowMs, 0, 0)

@@ -14,13 +14,12 @@ import (
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/memdisk"
-	"chasqui/node/replication"
 )
 
 // rotSegment damages one byte of a segment on a disk.
 func rotSegment(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Segment, at int) {
 	t.Helper()
-	folder := s.replicas.Dir(&replication.Config{GroupID: 1})
+	folder := segmentsDir
 	names, err := disk.List(folder)
 	require.NoError(t, err)
 	for _, name := range names {
@@ -48,7 +47,7 @@ func storedSegments(t *testing.T, slots []*Slot, leader *Slot) []queue.Segment {
 	runs := slices.Collect(leader.stateSegments().All())
 	for i := range runs {
 		for _, s := range slots {
-			require.Eventually(t, func() bool { return s.store.Has(&runs[i]) }, time.Minute, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return s.keeper.Store().Has(&runs[i]) }, time.Minute, 10*time.Millisecond)
 		}
 	}
 	return runs
@@ -110,7 +109,7 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 		}
 
 		giveUp := func(number uint64) (int, string) {
-			messages, refusal, err := leader.GiveUp(t.Context(), partition, number, "alice")
+			messages, refusal, err := leader.keeper.GiveUp(t.Context(), partition, number, "alice")
 			require.NoError(t, err)
 			return messages, refusal
 		}
@@ -124,7 +123,7 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 		at := leaderOf(t, slots)
 		leader = slots[at]
 		number := damaged[0].ID.Number
-		lost, err := leader.SalvageLost(t.Context(), partition, number)
+		lost, err := leader.keeper.SalvageLost(t.Context(), partition, number)
 		require.NoError(t, err)
 		require.Len(t, lost, 1)
 		require.Empty(t, lost[0].PossibleHolders)

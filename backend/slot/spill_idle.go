@@ -27,10 +27,9 @@ const (
 
 // reportWaiting tells the budget how much memory the slot's waiting messages take, and updates the slot's share. The
 // caller holds mu.
-func (s *Slot) reportWaiting() {
-	b := &s.backlog
-	b.waiting = s.state.WaitingMemory()
-	b.waitingShare = s.budgetSource.ReportWaiting(b.waiting)
+func (b *backlog) reportWaiting() {
+	b.waiting = b.state.WaitingMemory()
+	b.waitingShare = b.budgetSource.ReportWaiting(b.waiting)
 }
 
 // isFarAboveShare reports whether waiting messages enter memory faster than idle partitions leave it.
@@ -38,31 +37,30 @@ func (b *backlog) isFarAboveShare() bool { return 100*b.waiting > hurryPercent*b
 
 // spillIdle proposes one round of spills and evictions for idle partitions, if the slot is above its share. It wakes
 // its own task for the next round.
-func (s *Slot) spillIdle(ctx context.Context) error {
-	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil || s.HasWriteBacklog() {
+func (b *backlog) spillIdle(ctx context.Context) error {
+	if !b.replica.IsLeader() || b.replica.CheckDiskSpace() != nil || b.keeper.HasWriteBacklog() {
 		return nil
 	}
-	round, leaving := s.planIdleSpills(s.replica.NowMs())
+	round, leaving := b.planIdleSpills(b.replica.NowMs())
 	if len(round.Commands) == 0 && len(round.Merges) == 0 {
 		return nil
 	}
 	var mergeErr error
 	if len(round.Merges) > 0 {
-		mergeErr = s.proposeReloads(ctx, round.Merges)
-		round.Commands = append(round.Commands, s.planMergedSpills(round.Merges, s.replica.NowMs())...)
+		mergeErr = b.proposeReloads(ctx, round.Merges)
+		round.Commands = append(round.Commands, b.planMergedSpills(round.Merges, b.replica.NowMs())...)
 	}
-	_, err := s.proposeAll(ctx, round.Commands)
-	s.resumeReceives(leaving)
-	signal(s.backlog.spillWake)
+	_, err := b.proposeAll(ctx, round.Commands)
+	b.resumeReceives(leaving)
+	b.spillWake.Notify()
 	return errors.Join(mergeErr, err)
 }
 
 // planIdleSpills returns the next round, and the partitions that it has added to goingToDisk.
-func (s *Slot) planIdleSpills(nowMs int64) (round queue.IdleRound, leaving []queue.PartitionID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.reportWaiting()
-	b := &s.backlog
+func (b *backlog) planIdleSpills(nowMs int64) (round queue.IdleRound, leaving []queue.PartitionID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reportWaiting()
 	if b.waiting <= b.waitingShare {
 		return round, nil
 	}
@@ -71,11 +69,11 @@ func (s *Slot) planIdleSpills(nowMs int64) (round queue.IdleRound, leaving []que
 		idleTime = idleAfterInHurry
 	}
 	excess := b.waiting - b.waitingShare + b.waitingShare/headroomParts
-	now := s.host.Clock.Now()
+	now := b.host.Clock.Now()
 	idleSinceMs := nowMs - idleTime.Milliseconds()
-	round = s.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
+	round = b.state.PlanIdleSpills(excess, idleSinceMs, func(id queue.PartitionID) (queue.Keep, bool) {
 		receiveIsOnItsWay := now.Sub(b.lastReceiveAt[id]) < idleAfterInHurry // see PredictReceive
-		return s.idleLimits(id, nowMs), !receiveIsOnItsWay
+		return b.idleLimits(id, nowMs), !receiveIsOnItsWay
 	})
 
 	for i := range round.Commands {
@@ -93,26 +91,25 @@ func (s *Slot) planIdleSpills(nowMs int64) (round queue.IdleRound, leaving []que
 }
 
 // planMergedSpills returns the commands that complete the merges, whose reloads have been applied.
-func (s *Slot) planMergedSpills(merges []queue.PendingReload, nowMs int64) (commands []queue.Command) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (b *backlog) planMergedSpills(merges []queue.PendingReload, nowMs int64) (commands []queue.Command) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for i := range merges {
 		id := merges[i].Partition
 		if i == 0 || id != merges[i-1].Partition { // the reloads of a partition are adjacent
-			commands = append(commands, s.state.PlanSpillsOf(id, s.idleLimits(id, nowMs))...)
+			commands = append(commands, b.state.PlanSpillsOf(id, b.idleLimits(id, nowMs))...)
 		}
 	}
 	return commands
 }
 
 // idleLimits returns the limits of an idle partition, which keeps as little as it can. The caller holds mu.
-func (s *Slot) idleLimits(id queue.PartitionID, nowMs int64) queue.Keep {
-	keep := s.keepLimits(id, nowMs, 0, 0)
+func (b *backlog) idleLimits(id queue.PartitionID, nowMs int64) queue.Keep {
+	keep := b.keepLimits(id, nowMs, 0, 0)
 	keep.FreedBytesMin = idleFreedBytesMin
 	// A partition can be idle although consumers wait: it is paused or at a limit, or its message groups are locked. They
 	// would reload its messages at once, and a FIFO queue would repeat its search for an unlocked group.
-	hasLongPolls := s.waits.partitions[id] != nil
-	keep.KeepsHeaders = hasLongPolls || (keep.HasConsumers && s.state.IsSearching(id))
+	keep.KeepsHeaders = b.longPolls.hasLongPolls(id) || (keep.HasConsumers && b.state.IsSearching(id))
 	keep.HasConsumers = false
 	return keep
 }

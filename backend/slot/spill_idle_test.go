@@ -228,7 +228,7 @@ func TestAReceiveDoesNotFollowTheSpillOfAnIdleQueue(t *testing.T) {
 			return s.PredictReceive(&queue.Command{Partition: id, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}})
 		}
 		require.Equal(t, MaybeMessages, receive(ids[0]))
-		round, _ := s.planIdleSpills(s.replica.NowMs())
+		round, _ := s.backlog.planIdleSpills(s.replica.NowMs())
 		require.Equal(t, ids[1], round.Commands[0].Partition, "a receive is on its way to the first queue")
 		require.Equal(t, MessagesOnDisk, receive(ids[1]))
 		woken := false
@@ -248,7 +248,7 @@ func TestAnIdleSpillLeavesOtherSpillsMarked(t *testing.T) {
 		waiting := s.state.WaitingMemory()
 		s.mu.Unlock()
 
-		require.NoError(t, s.spillIdle(t.Context()))
+		require.NoError(t, s.backlog.spillIdle(t.Context()))
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()

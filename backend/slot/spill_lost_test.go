@@ -15,14 +15,13 @@ import (
 	"chasqui/backend/segmentstore"
 	"chasqui/node/health"
 	"chasqui/node/memdisk"
-	"chasqui/node/replication"
 )
 
 // listAllLost returns all pages of the lost segments, the number of their messages, and the number of pages.
 func (s *Slot) listAllLost(t *testing.T) (lost []backend.LostSegment, messages, pages int) {
 	t.Helper()
 	for after := uint64(0); pages == 0 || after != 0; pages++ {
-		page, next, err := s.ListLost(t.Context(), partition, after)
+		page, next, err := s.keeper.ListLost(t.Context(), partition, after)
 		require.NoError(t, err)
 		lost = append(lost, page...)
 		after = next
@@ -51,10 +50,10 @@ func restartWithoutSegments(t *testing.T, slots []*Slot, stop []func(), disks []
 		require.Eventually(t, func() bool { return s.replica.Status().AppliedIndex >= last }, time.Minute, time.Millisecond)
 		require.NoError(t, s.replica.Snapshot())
 	}
-	for i, s := range slots {
+	for i := range slots {
 		stop[i]()
 		disk := disks[i]
-		dir := s.replicas.Dir(&replication.Config{GroupID: 1})
+		dir := segmentsDir
 		names, err := disk.List(dir)
 		require.NoError(t, err)
 		for _, name := range names {
@@ -84,7 +83,7 @@ func TestEachLostMessageIsCountedOnce(t *testing.T) {
 			leader.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: sends})
 		}
 		const sent = 16 + batches*queue.BatchMax
-		require.Eventually(t, func() bool { return leader.store.Len() > backend.LostPageMax },
+		require.Eventually(t, func() bool { return leader.keeper.Store().Len() > backend.LostPageMax },
 			time.Minute, time.Millisecond)
 
 		slots, stop = restartWithoutSegments(t, slots, stop, disks)
@@ -98,16 +97,15 @@ func TestEachLostMessageIsCountedOnce(t *testing.T) {
 		}
 		require.Equal(t, inSegments-8, counted, "eight messages are in two segments")
 		require.Eventually(t, func() bool {
-			signal(leader.repairWake)
 			loss := leader.reportedLoss()
 			return loss != nil && loss.Messages == counted
 		}, time.Minute, 100*time.Millisecond)
-		require.Equal(t, counted, leader.UnreadableMessages())
+		require.Equal(t, counted, leader.keeper.UnreadableMessages())
 
 		givenUp := 0
 		const kept = 20 // for the host that is down
 		for i := range lost[:len(lost)-kept] {
-			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			messages, refusal, err := leader.keeper.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
 			require.NoError(t, err)
 			require.Empty(t, refusal)
 			require.Equal(t, lost[i].Messages, messages)
@@ -123,7 +121,7 @@ func TestEachLostMessageIsCountedOnce(t *testing.T) {
 		require.Equal(t, counted-givenUp, left, "the count is complete although a host is down")
 		for i := range lost {
 			require.Len(t, lost[i].PossibleHolders, 1)
-			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			messages, refusal, err := leader.keeper.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
 			require.NoError(t, err)
 			require.Contains(t, refusal, "does not answer")
 			require.Zero(t, messages)
@@ -137,7 +135,7 @@ func TestACountOfLostMessagesIsCompleteOrSaysThatItIsNot(t *testing.T) {
 		s := startAlone(t)
 		s.fillUp(t, 100)
 		time.Sleep(time.Second)
-		s.store.Close() // begins a new file
+		s.keeper.Store().Close() // begins a new file
 		for range 100 {
 			s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("later")}}})
 		}
@@ -148,8 +146,8 @@ func TestACountOfLostMessagesIsCompleteOrSaysThatItIsNot(t *testing.T) {
 			rotSegment(t, s, s.host.Disk.(*memdisk.Disk), &segment, segment.Size/2)
 		}
 
-		_, err := s.readSegment(t.Context(), &first)
-		s.reportLostSegment(&first, err)
+		_, err := s.keeper.Read(t.Context(), &first)
+		s.keeper.ReportLost(&first, err)
 		require.Contains(t, s.reportedLoss().Text(), "at least 8 messages")
 		for range 5 {
 			time.Sleep(sweepInterval)
@@ -186,7 +184,7 @@ func TestTheLostSegmentsOfALogAreGivenUp(t *testing.T) {
 		lost, counted, _ := leader.listAllLost(t)
 		require.Equal(t, sent-inMemory, counted)
 		for i := range lost {
-			messages, refusal, err := leader.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
+			messages, refusal, err := leader.keeper.GiveUp(t.Context(), partition, lost[i].Segment, "alice")
 			require.NoError(t, err)
 			require.Empty(t, refusal)
 			require.Equal(t, 1, messages)
@@ -208,12 +206,13 @@ func TestTheLossesOfManyQueuesAreCountedTogether(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		for segment := range s.stateSegments().All() {
-			s.store.Forget(&segment)
+			s.keeper.Store().Forget(&segment)
 		}
 		time.Sleep(3 * sweepInterval)
 
 		problems := s.host.Problems.Problems()
-		require.Len(t, problems, lossesNamedMax+1)
+		const named = 16
+		require.Len(t, problems, named+1)
 		counted := 0
 		for _, p := range problems {
 			counted += p.Details.Loss.Messages

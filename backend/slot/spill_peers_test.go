@@ -120,7 +120,7 @@ func fill(t *testing.T, slots []*Slot, leader *Slot, messages uint64) {
 	require.Eventually(t, func() bool {
 		stored := true
 		for _, s := range slots {
-			stored = stored && s.store.Len() > 10 && s.closedBytes.Load()+s.storingBytes.Load() == 0
+			stored = stored && s.keeper.Store().Len() > 10 && s.keeper.UnwrittenBytes() == 0
 		}
 		return stored
 	}, time.Minute, 10*time.Millisecond)
@@ -129,7 +129,7 @@ func fill(t *testing.T, slots []*Slot, leader *Slot, messages uint64) {
 // rot damages all stored messages of a slot.
 func (s *Slot) rot(t *testing.T, disk *memdisk.Disk) {
 	t.Helper()
-	folder := s.replicas.Dir(&replication.Config{GroupID: 1})
+	folder := segmentsDir
 	names, err := disk.List(folder)
 	require.NoError(t, err)
 	for _, name := range names {
@@ -156,6 +156,8 @@ func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 		const messages = 300
 		fill(t, slots, leader, messages)
 		leader.rot(t, disks[at])
+		_, err := leader.keeper.ReadLocal(&slices.Collect(leader.stateSegments().All())[0])
+		require.ErrorIs(t, err, segmentstore.ErrMissing)
 		next := uint64(0)
 		for next < messages {
 			receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
@@ -169,40 +171,6 @@ func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 				require.Equal(t, next, binary.BigEndian.Uint64(result.Messages[i].Body))
 				next++
 			}
-		}
-		require.Positive(t, leader.segmentsFromPeers.Load())
-	})
-}
-
-// A follower needs the segments of a snapshot, and both its own copies and the leader's have rotted. The third host has
-// them.
-func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		slots, disks := startThree(t)
-		at := leaderOf(t, slots)
-		leader, follower := slots[at], slots[(at+1)%3]
-		fill(t, slots, leader, 300)
-		var runs []queue.Segment
-		for run := range leader.stateSegments().All() {
-			for _, slot := range slots {
-				require.Eventually(t, func() bool { return slot.store.Has(&run) }, time.Minute, 10*time.Millisecond)
-			}
-			runs = append(runs, run)
-		}
-		leader.rot(t, disks[at])
-		follower.rot(t, disks[(at+1)%3])
-		for i := range runs {
-			_, err := follower.store.Get(&runs[i])
-			require.ErrorIs(t, err, segmentstore.ErrMissing)
-		}
-		lost, err := follower.copySegments(t.Context(), leader.replica.Name(), runs,
-			follower.noteFetched, func(int64) {})
-		require.NoError(t, err)
-		require.Empty(t, lost)
-		for i := range runs {
-			_, err := follower.store.Get(&runs[i])
-			require.NoError(t, err)
 		}
 	})
 }

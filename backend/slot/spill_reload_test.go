@@ -23,13 +23,13 @@ func TestABacklogGoesToTheDiskAndComesBack(t *testing.T) {
 		s := startAlone(t)
 		const messages = 1000
 		s.fillUp(t, messages)
-		require.Greater(t, s.store.Len(), messages/8*3/4)
+		require.Greater(t, s.keeper.Store().Len(), messages/8*3/4)
 		s.UpdateSize()
 		require.Less(t, s.limits.Budget.Used(), int64(100_000))
 		s.restoreFromItself(t)
 		s.receiveAll(t, messages)
 		time.Sleep(time.Minute)
-		require.Zero(t, s.store.Len(), "the space is free again")
+		require.Zero(t, s.keeper.Store().Len(), "the space is free again")
 	})
 }
 
@@ -48,16 +48,16 @@ func TestNothingSpillsThatConsumersDrain(t *testing.T) {
 		time.Sleep(time.Second)
 		waiting := open()
 		half := func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
-			return s.keepLimits(id, nowMs, waiting/2, 1<<20), true
+			return s.backlog.keepLimits(id, nowMs, waiting/2, 1<<20), true
 		}
-		_, err := s.spillToLimits(t.Context(), 1, half)
+		_, err := s.backlog.spillToLimits(t.Context(), 1, half)
 		require.NoError(t, err)
 		require.Equal(t, waiting, open())
 		s.sendNumbers(t, 100, 500)
 		require.Equal(t, waiting, open(), "what comes meanwhile goes to the disk")
 		time.Sleep(consumerTimeout)
 		s.FollowBudget()
-		_, err = s.spillToLimits(t.Context(), 1, half)
+		_, err = s.backlog.spillToLimits(t.Context(), 1, half)
 		require.NoError(t, err)
 		require.Less(t, open(), waiting)
 	})
@@ -73,11 +73,11 @@ func TestAFirstReceiveWaitsForASpillInFlight(t *testing.T) {
 			return nil
 		})
 		keepHalf := func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
-			return s.keepLimits(id, nowMs, 10, 1<<20), true
+			return s.backlog.keepLimits(id, nowMs, 10, 1<<20), true
 		}
 		spilled := make(chan error, 1)
 		go func() {
-			_, err := s.spillToLimits(t.Context(), 1, keepHalf)
+			_, err := s.backlog.spillToLimits(t.Context(), 1, keepHalf)
 			spilled <- err
 		}()
 		synctest.Wait()
@@ -113,14 +113,14 @@ func TestTinySegmentsShareAReloadWhileTheSlotIsFarAboveItsShare(t *testing.T) {
 			s.backlog.waiting = 2 * s.backlog.waitingShare
 			require.True(t, s.backlog.isFarAboveShare())
 			const withEarly = true
-			require.Len(t, s.neededReloads(partition, tenantReloadsMax, withEarly), c.reloads)
+			require.Len(t, s.backlog.neededReloads(partition, tenantReloadsMax, withEarly), c.reloads)
 		})
 	}
 }
 
 func TestTinySegmentsShareAReloadHoweverSmallTheStepIs(t *testing.T) {
 	const memoryLimit = 32 << 10
-	s := &Slot{limits: Backlog{Budget: budget.New(memoryLimit)}}
+	s := &backlog{core: &core{limits: Backlog{Budget: budget.New(memoryLimit)}}}
 	require.Less(t, s.limits.Budget.Step(), int64(queue.HeaderBytes))
 	tiny := queue.PendingReload{Segment: queue.Segment{Messages: 1}}
 	require.Len(t, s.withinBudgetStep(slices.Repeat([]queue.PendingReload{tiny}, 64)), queue.BatchMax)
@@ -175,7 +175,7 @@ func TestABacklogOpensSlowlyWhileTheDiskIsFull(t *testing.T) {
 		s := startAlone(t)
 		const messages = 500
 		s.fillUp(t, messages)
-		runs := s.store.Len()
+		runs := s.keeper.Store().Len()
 		require.Greater(t, runs, 30)
 		disk := s.host.Disk.(*memdisk.Disk)
 		disk.SetCapacity(disk.Used() + 1)
@@ -184,40 +184,6 @@ func TestABacklogOpensSlowlyWhileTheDiskIsFull(t *testing.T) {
 		start := time.Now()
 		s.receiveAll(t, messages)
 		require.GreaterOrEqual(t, time.Since(start), time.Duration(runs-5)*diskFullInterval)
-	})
-}
-
-func TestEntriesWaitForTheDiskFarAboveTheLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startLimited(t, nil, 1<<20)
-		apply := func() time.Duration {
-			start := time.Now()
-			(*machine)(s).Apply(s.replica.NowMs(), nil)
-			return time.Since(start)
-		}
-		s.storingBytes.Store(2 * storeBatchBytes)
-		require.Zero(t, apply(), "the host has room")
-		s.limits.Budget.NewSource().Report(100<<20, nil)
-		require.Equal(t, storeWaitMax, apply())
-		require.Zero(t, apply(), "the disk stores nothing")
-		s.storeStalled.Store(false)
-		time.AfterFunc(5*time.Second-storePoll/2, func() { s.storingBytes.Store(0) })
-		require.Equal(t, 5*time.Second, apply(), "the disk is slow")
-	})
-}
-
-func TestAFullDiskRefusesOnlyNewSegmentsAndStopsNoEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := startAlone(t)
-		s.fillUp(t, 500)
-		disk := s.host.Disk.(*memdisk.Disk)
-		disk.SetCapacity(disk.Used() + 1)
-		time.Sleep(time.Second)
-		require.NoError(t, s.put(slices.Collect(s.stateSegments().All())[:2]), "a replay closes them again")
-		require.False(t, s.storeStalled.Load())
-		s.do(t, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 8}})
-		synctest.Wait()
-		require.True(t, s.storeStalled.Load())
 	})
 }
 

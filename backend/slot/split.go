@@ -31,6 +31,13 @@ const (
 	splitMovesPause = 20 * time.Millisecond
 )
 
+// splits is the part of a slot that works on the splits of its partitions.
+type splits struct {
+	*core
+	started chan struct{}                    // closed when the slot has started
+	running map[queue.PartitionID]*splitTask // mu guards it
+}
+
 // splitTask is the task that works on the split of one partition.
 type splitTask struct {
 	err   error // final once ended is closed
@@ -45,7 +52,7 @@ func (s *Slot) PrepareSplit(ctx context.Context, id queue.PartitionID,
 		return backend.SplitProgress{}, err
 	}
 	s.mu.Lock()
-	task := s.startSplitTask(id)
+	task := s.splits.startTask(id)
 	s.mu.Unlock()
 
 	timer := s.host.Clock.NewTimer(progressWait)
@@ -62,11 +69,13 @@ func (s *Slot) PrepareSplit(ctx context.Context, id queue.PartitionID,
 	case <-ctx.Done():
 		return backend.SplitProgress{}, ctx.Err()
 	}
-	return s.splitProgress(id), nil
+	return s.splits.progress(id), nil
 }
 
-func (s *Slot) splitProgress(id queue.PartitionID) backend.SplitProgress {
-	plan, ok := s.splitPlan(id)
+func (sp *splits) progress(id queue.PartitionID) backend.SplitProgress {
+	sp.mu.Lock()
+	plan, ok := sp.state.SplitPlan(id)
+	sp.mu.Unlock()
 	switch {
 	case !ok:
 		return backend.SplitProgress{Blocker: "it is migrating"}
@@ -83,31 +92,25 @@ func (s *Slot) splitProgress(id queue.PartitionID) backend.SplitProgress {
 	return backend.SplitProgress{}
 }
 
-func (s *Slot) splitPlan(id queue.PartitionID) (queue.SplitPlan, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.SplitPlan(id)
-}
-
-// continueSplit starts step 2 if a partition waits for it. The caller holds mu.
-func (s *Slot) continueSplit(id queue.PartitionID) {
-	if s.state.SplitWaitsForLeader(id) {
-		s.startSplitTask(id)
+// continueIfWaiting starts step 2 if a partition waits for it. The caller holds mu.
+func (sp *splits) continueIfWaiting(id queue.PartitionID) {
+	if sp.state.SplitWaitsForLeader(id) {
+		sp.startTask(id)
 	}
 }
 
-// startSplitTask returns the running task of a partition, or starts one. The caller holds mu.
-func (s *Slot) startSplitTask(id queue.PartitionID) *splitTask {
-	if running := s.splitTasks[id]; running != nil {
-		return running
+// startTask returns the running task of a partition, or starts one. The caller holds mu.
+func (sp *splits) startTask(id queue.PartitionID) *splitTask {
+	if task := sp.running[id]; task != nil {
+		return task
 	}
 	task := &splitTask{ended: make(chan struct{})}
 	run := func(ctx context.Context) {
-		task.err = s.runSplitTask(ctx, id)
+		task.err = sp.runTask(ctx, id)
 		close(task.ended)
 	}
-	if s.tasks.Go(fmt.Sprintf("slot %d splits a partition", s.number), run) {
-		s.splitTasks[id] = task
+	if sp.tasks.Go(fmt.Sprintf("slot %d splits a partition", sp.number), run) {
+		sp.running[id] = task
 	} else {
 		task.err = context.Canceled
 		close(task.ended)
@@ -115,77 +118,77 @@ func (s *Slot) startSplitTask(id queue.PartitionID) *splitTask {
 	return task
 }
 
-// runSplitTask divides the segments of a partition and executes its pending splits, while this host is the leader. It
-// removes its entry from splitTasks.
-func (s *Slot) runSplitTask(ctx context.Context, id queue.PartitionID) (err error) {
+// runTask divides the segments of a partition and executes its pending splits, while this host is the leader. It
+// removes its entry from running.
+func (sp *splits) runTask(ctx context.Context, id queue.PartitionID) (err error) {
 	select {
-	case <-s.started: // the task may be started while the Raft log is replayed
+	case <-sp.started: // the task may be started while the Raft log is replayed
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	for {
-		mayContinue := err == nil && ctx.Err() == nil && s.replica.IsLeader()
-		// The task decides to end under the lock, so that continueSplit never relies on a task that has missed a split.
-		s.mu.Lock()
-		plan, ok := s.state.SplitPlan(id)
+		mayContinue := err == nil && ctx.Err() == nil && sp.replica.IsLeader()
+		// The task decides to end under the lock, so that continueIfWaiting never relies on a task that has missed a split.
+		sp.mu.Lock()
+		plan, ok := sp.state.SplitPlan(id)
 		done := !mayContinue || !ok || (plan.Undivided == 0 && !plan.Pending)
 		if done {
-			delete(s.splitTasks, id)
+			delete(sp.running, id)
 		}
-		s.mu.Unlock()
+		sp.mu.Unlock()
 		if done {
 			return err
 		}
 
 		switch {
 		case plan.Undivided > 0:
-			err = s.divideSegments(ctx, &plan)
+			err = sp.divideSegments(ctx, &plan)
 		case plan.HasMoves:
-			err = node.Wait(ctx, s.host.Clock, splitMovesPause)
+			err = node.Wait(ctx, sp.host.Clock, splitMovesPause)
 		default:
-			err = s.proposeSplit(ctx, id)
+			err = sp.proposeSplit(ctx, id)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.host.Log.Warn("a partition cannot be split yet", "slot", s.number, "partition", id.String(), "error", err)
+			sp.warn(ctx, "a partition cannot be split yet", "partition", id.String(), "error", err)
 			if plan.Pending { // each rejected receive would start another task
-				_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
+				_ = node.Wait(ctx, sp.host.Clock, failedInterval) // it fails only if ctx has ended
 			}
 		}
 	}
 }
 
 // proposeSplit proposes KindSplit. Its result does not matter, because the next plan shows what is left to do.
-func (s *Slot) proposeSplit(ctx context.Context, id queue.PartitionID) error {
+func (sp *splits) proposeSplit(ctx context.Context, id queue.PartitionID) error {
 	command := queue.Command{Partition: id, Kind: queue.KindSplit}
-	_, err := s.replica.Propose(ctx, command.Encode())
+	_, err := sp.replica.Propose(ctx, command.Encode())
 	if errors.Is(err, replication.ErrNotLeader) {
-		return node.Wait(ctx, s.host.Clock, notLeaderPause)
+		return node.Wait(ctx, sp.host.Clock, notLeaderPause)
 	}
 	return err
 }
 
 // divideSegments reads the undivided segments of a plan, and proposes their divisions. Unless receives are waiting for
 // the split, it pauses after each batch for as long as reading it took. That leaves CPU time and the disk to clients.
-func (s *Slot) divideSegments(ctx context.Context, plan *queue.SplitPlan) error {
+func (sp *splits) divideSegments(ctx context.Context, plan *queue.SplitPlan) error {
 	var batch []queue.Command
-	began := s.host.Clock.Now()
+	began := sp.host.Clock.Now()
 	propose := func() error {
-		readTime := node.Since(s.host.Clock, began)
-		if _, err := s.proposeAll(ctx, batch); err != nil {
+		readTime := node.Since(sp.host.Clock, began)
+		if _, err := sp.proposeAll(ctx, batch); err != nil {
 			return err
 		}
-		if !s.replica.IsLeader() {
+		if !sp.replica.IsLeader() {
 			return replication.ErrNotLeader
 		}
-		s.paceIfDiskIsFull(ctx)
+		sp.paceIfDiskIsFull(ctx)
 		if !plan.Pending {
-			_ = node.Wait(ctx, s.host.Clock, min(readTime, dividePauseMax)) // it fails only if ctx has ended
+			_ = node.Wait(ctx, sp.host.Clock, min(readTime, dividePauseMax)) // it fails only if ctx has ended
 		}
 		batch = nil
-		began = s.host.Clock.Now()
+		began = sp.host.Clock.Now()
 		return ctx.Err()
 	}
-	readRecords := func(segment *queue.Segment) ([]byte, error) { return s.readUnlessConsumed(ctx, segment) }
+	readRecords := func(segment *queue.Segment) ([]byte, error) { return sp.keeper.ReadIfNeeded(ctx, segment) }
 	err := plan.Divide(readRecords, func(c queue.Command) error {
 		batch = append(batch, c)
 		if len(batch) < dividesAtOnce {
@@ -200,18 +203,4 @@ func (s *Slot) divideSegments(ctx context.Context, plan *queue.SplitPlan) error 
 		return nil // the next leader continues
 	}
 	return err
-}
-
-// readUnlessConsumed returns the records of a segment, or nil if they are unreadable because the state has dropped it.
-func (s *Slot) readUnlessConsumed(ctx context.Context, segment *queue.Segment) ([]byte, error) {
-	if records, err := s.recordsOf(segment); err == nil {
-		return records, nil
-	}
-	s.mu.Lock()
-	_, stillNeeded := s.state.HasSegment(segment)
-	s.mu.Unlock()
-	if !stillNeeded {
-		return nil, nil
-	}
-	return s.fetchSegment(ctx, segment)
 }

@@ -38,8 +38,8 @@ func (s *Slot) fillGrouped(t *testing.T) {
 		send := queue.Send{Group: fmt.Sprint(i % 8), DedupID: fmt.Sprint(i), Body: fmt.Appendf(nil, "%-1000d", i)}
 		s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{send}})
 		if i == groupedMessages/2 {
-			time.Sleep(2 * storeLinger)
-			s.store.Close() // begins a new file
+			time.Sleep(50 * time.Millisecond)
+			s.keeper.Store().Close() // begins a new file
 		}
 	}
 	require.Eventually(t, func() bool {
@@ -89,16 +89,16 @@ func TestTheHalvesOfASplitShareTheirSegments(t *testing.T) {
 		s := startAlone(t)
 		s.fillGrouped(t)
 		require.Zero(t, s.prepareSplit(t))
-		stored := s.store.Len()
+		stored := s.keeper.Store().Len()
 		s.awaitSplit(t)
 		time.Sleep(time.Second)
-		require.LessOrEqual(t, s.store.Len(), stored+2, "only the halves of the active segment")
+		require.LessOrEqual(t, s.keeper.Store().Len(), stored+2, "only the halves of the active segment")
 
 		s.drainHalf(t, partition)
 		s.sweep()
 		s.drainHalf(t, splitChild)
 		s.sweep()
-		require.Less(t, s.store.Len(), stored/4, "only the bodies of recent receives")
+		require.Less(t, s.keeper.Store().Len(), stored/4, "only the bodies of recent receives")
 	})
 }
 
@@ -109,7 +109,7 @@ func TestAnUnreadableSegmentBlocksThePreparationButNoClient(t *testing.T) {
 		segments := slices.DeleteFunc(slices.Collect(s.stateSegments().All()),
 			func(segment queue.Segment) bool { return segment.IsBodySegment() })
 		lost := segments[len(segments)/2]
-		s.store.Forget(&lost)
+		s.keeper.Store().Forget(&lost)
 		require.Contains(t, s.prepareSplit(t).Blocker, "damaged or missing")
 		receive := queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &queue.Receive{Max: 1}}
 		require.Equal(t, queue.OK, s.do(t, receive).Code)
@@ -127,7 +127,7 @@ func TestLostMessagesAreCountedInInheritedSegments(t *testing.T) {
 		s.do(t, queue.Command{Kind: queue.KindPurge, SettingsVersion: 2})
 		time.Sleep(time.Second)
 		inherited := slices.DeleteFunc(slices.Collect(s.stateSegments().All()), func(segment queue.Segment) bool {
-			return segment.IsBodySegment() || s.store.StoredID(&segment) == segment.ID
+			return segment.IsBodySegment() || s.keeper.Store().StoredID(&segment) == segment.ID
 		})
 		first, last := inherited[0], inherited[len(inherited)-1]
 		for _, stored := range []queue.Segment{first, last} {
@@ -135,8 +135,8 @@ func TestLostMessagesAreCountedInInheritedSegments(t *testing.T) {
 			rotSegment(t, s, s.host.Disk.(*memdisk.Disk), &stored, stored.Size/2)
 		}
 
-		_, err := s.readSegment(t.Context(), &first)
-		s.reportLostSegment(&first, err)
+		_, err := s.keeper.Read(t.Context(), &first)
+		s.keeper.ReportLost(&first, err)
 		for range 5 {
 			time.Sleep(sweepInterval)
 			loss := s.reportedLoss()
@@ -176,17 +176,19 @@ func TestAReplicaThatHasMissedASplitKeepsTheInheritedSegments(t *testing.T) {
 		})
 		slots, _ = startOn(t, disks, noTrailingLog, atNewest)
 		leader, follower := slots[at], slots[behind]
-		require.Eventually(t, func() bool { return follower.otherLeader() != "" }, time.Minute, time.Millisecond)
-		held := follower.store.Len()
-		_, err := follower.freeDropped(t.Context(), leader.replica.Name())
-		require.NoError(t, err)
-		require.Greater(t, follower.store.Len(), held*3/4)
+		follows := func() bool { return follower.replica.LeaderName() == leader.replica.Name() }
+		require.Eventually(t, follows, time.Minute, time.Millisecond)
+		held := follower.keeper.Store().Len()
+		disks[behind].SetCapacity(disks[behind].Used() + 1<<20) // so that it frees what the leader has dropped
+		time.Sleep(3 * sweepInterval)
+		require.Greater(t, follower.keeper.Store().Len(), held*3/4)
 
 		disks[behind].SetFault(nil)
+		disks[behind].SetCapacity(1 << 40)
 		require.Eventually(t, follower.replica.Ready, time.Minute, time.Millisecond)
 		follower.sweep()
 		require.Empty(t, follower.missingSegments())
-		require.Less(t, follower.store.Len(), held*3/2, "it has not copied them again")
+		require.Less(t, follower.keeper.Store().Len(), held*3/2, "it has not copied them again")
 		leader.drainHalf(t, splitChild)
 	})
 }

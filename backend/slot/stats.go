@@ -54,7 +54,7 @@ type Counts struct {
 // Counts returns the slot's counts from this replica's state. On a follower, only DeadLetters is set. Counts visits
 // every partition, and takes one or two microseconds for each.
 func (s *Slot) Counts() (counts Counts) {
-	counts.DeadLetters = s.deadLetters.Load()
+	counts.DeadLetters = s.moves.DeadLetters()
 	if !s.replica.IsLeader() {
 		return counts
 	}

@@ -22,7 +22,7 @@ func TestAStoppedSlotStillHasItsBacklog(t *testing.T) {
 		s.fillUp(t, messages/2)
 		require.NoError(t, s.replica.Snapshot())
 		s.sendNumbers(t, messages/2, messages)
-		require.Positive(t, s.store.Len())
+		require.Positive(t, s.keeper.Store().Len())
 		freeze := queue.Command{Kind: queue.KindMigrate, Migrate: &queue.Migrate{Step: queue.Freeze, Migration: 9}}
 		require.Equal(t, queue.OK, s.do(t, freeze).Code) // the partition was about to go to another slot
 		require.NoError(t, s.replica.Flush())

@@ -9,6 +9,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/node/replication"
+	"chasqui/node/wakeup"
 )
 
 // A long poll waits on the leader, outside the Raft log. Its waiter is woken when a receive would find a message, and
@@ -52,7 +53,7 @@ func (w *waiter) fail(err error) { w.finish(false, err) }
 type waitTable struct {
 	partitions map[queue.PartitionID]*partitionWaits
 	dirty      []queue.PartitionID // partitions with waiters that the current Raft entry may have changed
-	alarm      chan struct{}       // capacity 1; wakes watchWaits when the next check may be due earlier
+	alarm      wakeup.Signal       // wakes watchWaits when the next check may be due earlier
 	checks     checkHeap           // the partitions whose nextCheckMs is not never
 }
 
@@ -102,11 +103,11 @@ type settingsVersion struct {
 }
 
 func newWaitTable() waitTable {
-	return waitTable{partitions: make(map[queue.PartitionID]*partitionWaits), alarm: make(chan struct{}, 1)}
+	return waitTable{partitions: make(map[queue.PartitionID]*partitionWaits), alarm: wakeup.New()}
 }
 
 // notify wakes watchWaits, so that it computes the time of its next check again.
-func (t *waitTable) notify() { signal(t.alarm) }
+func (t *waitTable) notify() { t.alarm.Notify() }
 
 // markDirty records that the long polls on a partition must be checked, because it may have changed.
 func (t *waitTable) markDirty(id queue.PartitionID) {
@@ -225,7 +226,7 @@ func (s *Slot) addWaiter(w *waiter) []*waiter {
 		}
 	}
 	w.element = p.waiters.PushBack(w)
-	s.requestReload(w.partition) // its messages may be on disk
+	s.backlog.requestReload(w.partition) // its messages may be on disk
 	if p.waiters.Len() > 1 {
 		// Earlier waiters are still here. So enough waiters have been woken already, and the next check is scheduled.
 		return nil
@@ -246,15 +247,15 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 			woken = append(woken, s.waits.removeFirst(p))
 		}
 	}
-	isBlocked := s.isBlockedByLostBodies(id) || s.backlog.goingToDisk[id]
+	isBlocked := s.backlog.isBlockedByLostBodies(id) || s.backlog.goingToDisk[id]
 	if p.waiters.Len() > 0 && s.state.Receivable(id, now) && !isBlocked {
 		// On a FIFO queue, visible messages may be blocked by earlier messages of their group. The number of receivable
 		// messages is unknown there, so one waiter is woken at a time.
 		unclaimed := 1
 		if settings, _ := s.state.Settings(id); !settings.FIFO {
-			unclaimed = s.state.ReceivableInMemory(id, now) - s.unappliedClaims(id)
+			unclaimed = s.state.ReceivableInMemory(id, now) - s.reservations.UnappliedClaims(id)
 		}
-		s.noteConsumer(id) // so that the partition is not spilled as idle before the receives are applied
+		s.backlog.noteConsumer(id) // so that the partition is not spilled as idle before the receives are applied
 		for unclaimed > 0 && p.waiters.Len() > 0 {
 			w := s.waits.removeFirst(p)
 			woken = append(woken, w)
@@ -262,7 +263,7 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 		}
 	}
 	if p.waiters.Len() > 0 {
-		s.requestReload(id) // the new messages may have gone straight to disk
+		s.backlog.requestReload(id) // the new messages may have gone straight to disk
 		s.scheduleCheck(id, p, now)
 	}
 	return woken
@@ -346,6 +347,18 @@ func (s *Slot) wakeDue(now int64) (woken []*waiter, pause time.Duration) {
 	}
 	untilDue := time.Duration(s.waits.checks[0].nextCheckMs-now) * time.Millisecond
 	return woken, min(leaderInterval, max(time.Millisecond, untilDue))
+}
+
+// hasLongPolls reports whether long polls wait on a partition. The caller holds mu.
+func (s *Slot) hasLongPolls(id queue.PartitionID) bool { return s.waits.partitions[id] != nil }
+
+// recheckLongPolls removes and returns those long polls on the partitions that should now retry their receive. The
+// caller holds mu.
+func (s *Slot) recheckLongPolls(ids []queue.PartitionID, now int64) (woken []*waiter) {
+	for _, id := range ids {
+		s.waits.markDirty(id)
+	}
+	return s.wakeDirty(now)
 }
 
 // Waiting returns the number of long polls that wait.

@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"fmt"
@@ -6,9 +6,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A replica that cannot read a segment (a batch of messages on disk) may still get an intact copy later, for example
-// after a restart. The segment must not be given up as long as that is possible. So each replica reports the state of
-// its copy (spill_damaged.go).
+// A replica that cannot read a segment may still get an intact copy later, for example after a restart. The segment
+// must not be given up as long as that is possible. So each replica reports the state of its copy (damaged.go).
 
 // copyState says whether a replica may have more of a segment than the bytes that it has reported, and why. The numbers
 // are part of the RPC format. With any number that is not listed here, the replica may have an intact copy.

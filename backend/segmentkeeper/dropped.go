@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 	"chasqui/node/replication"
 )
 
-// A replica that is far behind may lack the disk space to catch up, because its disk is full of segments (batches of
-// spilled messages) that were consumed long ago. It then asks the leader which of them the state has dropped, and
-// deletes these before it has applied the Raft entries that dropped them.
+// A replica that is far behind may lack the disk space to catch up, because its disk is full of segments that were
+// consumed long ago. It then asks the leader which of them the state has dropped, and deletes these before it has
+// applied the Raft entries that dropped them.
 //
 // Invariant: a replica deletes only segments that a committed entry has dropped. Its own state has the segment at some
 // index, and the leader's state, at a later index, does not.
@@ -31,32 +31,32 @@ const droppedMark = 1
 // freeIfStuck deletes the segments that the leader has dropped, if this replica is stuck: it follows another host, its
 // disk is low on space, and its applied index is still appliedBefore. It returns the current applied index, for the
 // next call.
-func (s *Slot) freeIfStuck(ctx context.Context, appliedBefore uint64) uint64 {
-	applied := s.replica.Status().AppliedIndex
-	leader := s.otherLeader()
+func (k *Keeper) freeIfStuck(ctx context.Context, appliedBefore uint64) uint64 {
+	applied := k.replica.Status().AppliedIndex
+	leader := k.otherLeader()
 	if applied != appliedBefore || leader == "" {
 		return applied
 	}
-	if s.replicas.Space().State == replication.SpaceFine {
+	if k.replicas.Space().State == replication.SpaceFine {
 		return applied
 	}
-	freed, err := s.freeDropped(ctx, leader)
+	freed, err := k.freeDropped(ctx, leader)
 	if freed > 0 {
-		s.host.Log.Warn("this replica is behind and low on disk space, so it is freeing messages that its leader has removed",
-			"slot", s.number, "bytes", freed)
-		s.sweep()
+		k.host.Log.Warn("this replica is behind and low on disk space, so it is freeing messages that its leader has removed",
+			"slot", k.number, "bytes", freed)
+		k.sweep()
 	}
 	if err != nil {
-		s.host.Log.Debug("cannot find out which messages the leader has removed", "slot", s.number, "error", err)
+		k.host.Log.Debug("cannot find out which messages the leader has removed", "slot", k.number, "error", err)
 	}
 	return applied
 }
 
 // freeDropped queries the leader about all segments that this replica has in memory or on disk, and frees those that
 // the leader has dropped. It returns their size. The next sweep of the store reclaims their disk space.
-func (s *Slot) freeDropped(ctx context.Context, leader replicas.MemberName) (freed int64, _ error) {
-	held := slices.DeleteFunc(slices.Collect(s.stateSegments().All()), func(segment queue.Segment) bool {
-		return s.isMissing(&segment)
+func (k *Keeper) freeDropped(ctx context.Context, leader replicas.MemberName) (freed int64, _ error) {
+	held := slices.DeleteFunc(slices.Collect(k.stateSegments().All()), func(segment queue.Segment) bool {
+		return k.isMissing(&segment)
 	})
 	for segments := range slices.Chunk(held, segmentsListedMax) {
 		var w msgpack.Writer
@@ -65,7 +65,7 @@ func (s *Slot) freeDropped(ctx context.Context, leader replicas.MemberName) (fre
 		for i := range segments {
 			writeSegmentName(&w, &segments[i])
 		}
-		response, err := s.replica.QueryPeer(ctx, leader, w.Body())
+		response, err := k.replica.QueryPeer(ctx, leader, w.Body())
 		if err != nil {
 			return freed, err
 		}
@@ -76,7 +76,7 @@ func (s *Slot) freeDropped(ctx context.Context, leader replicas.MemberName) (fre
 		if err := r.Finish(); err != nil {
 			return freed, err
 		}
-		bytes, ok := s.freeMarked(leaderIndex, segments, marks)
+		bytes, ok := k.freeMarked(leaderIndex, segments, marks)
 		freed += bytes
 		if !ok {
 			break
@@ -87,28 +87,28 @@ func (s *Slot) freeDropped(ctx context.Context, leader replicas.MemberName) (fre
 
 // freeMarked frees the segments that the leader has marked as dropped, and returns their size. The leader's state was
 // at leaderIndex or later. If freeing is not safe, it frees nothing and returns false.
-func (s *Slot) freeMarked(leaderIndex uint64, segments []queue.Segment, marks []byte) (freed int64, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (k *Keeper) freeMarked(leaderIndex uint64, segments []queue.Segment, marks []byte) (freed int64, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	// This replica's state must be older than the leader's. Otherwise a marked segment might be so new that the leader has
 	// not created it yet.
 	//
 	// Raft's applied index may lag behind the state for a moment. But the state is never beyond the larger of the commit
 	// index and the snapshot index.
-	status := s.replica.Status()
+	status := k.replica.Status()
 	if leaderIndex <= max(status.AppliedIndex, status.CommitIndex, status.SnapshotIndex) {
 		return 0, false
 	}
-	if !s.captures.IsEmpty() { // a backup may still read these segments
+	if k.slot.HasCaptures() { // a backup may still read these segments
 		return 0, false
 	}
 
 	for i, mark := range marks {
 		if mark == droppedMark {
-			s.state.ReleaseRecords(&segments[i])
-			s.store.Forget(&segments[i])
+			k.state.ReleaseRecords(&segments[i])
+			k.store.Forget(&segments[i])
 			freed += int64(segments[i].Size)
-			s.sizeStale = true
+			k.slot.SizeChanged()
 		}
 	}
 	return freed, true
@@ -123,7 +123,7 @@ func sharedNameOf(segment *queue.Segment) sharedName {
 
 // handleDroppedQuery is the leader's side of freeDropped. It responds with its applied index, and one mark for each
 // segment in the query.
-func (s *Slot) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
+func (k *Keeper) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
 	queried := make([]queue.Segment, r.ArrayLen(segmentNameValues*segmentsListedMax)/segmentNameValues)
 	for i := range queried {
 		queried[i] = readSegmentName(r)
@@ -132,17 +132,17 @@ func (s *Slot) handleDroppedQuery(r *msgpack.Reader) ([]byte, error) {
 		return nil, err
 	}
 
-	index := s.replica.Applied() // read before the state, so that the state is at least as new
+	index := k.replica.Applied() // read before the state, so that the state is at least as new
 	needed := map[sharedName]bool{}
-	for segment := range s.stateSegments().All() {
+	for segment := range k.stateSegments().All() {
 		needed[sharedNameOf(&segment)] = true
-		if s.isMissing(&segment) {
+		if k.isMissing(&segment) {
 			// The leader lacks one of its own segments, so the peer's old ones may have the last copy of its messages.
 			return nil, errors.New("this replica is incomplete")
 		}
 	}
 	// A lower applied index means that Raft was restarted meanwhile, and has reset the state to an older snapshot.
-	if !s.replica.IsLeader() || s.replica.Applied() < index {
+	if !k.replica.IsLeader() || k.replica.Applied() < index {
 		return nil, replication.ErrNotLeader
 	}
 

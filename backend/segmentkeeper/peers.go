@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"context"
@@ -17,20 +17,18 @@ import (
 	"chasqui/node/rpc"
 )
 
-// Segments (batches of spilled messages) are stored outside the Raft log and the snapshots. So the replicas of a slot
-// query each other for segments that they lack. This file has the protocol. A query is a MessagePack array, and its
-// length says what kind it is:
+// Segments are stored outside the Raft log and the snapshots. So the replicas of a slot query each other for segments
+// that they lack. This file has the protocol. A query is a MessagePack array, and its length says what kind it is:
 //
 //	length  query                                  response
-//	0       []                                     the names of the voters, one per line (spill_incomplete.go)
+//	0       []                                     the names of the voters, one per line (incomplete.go)
 //	1       [[queue, partition, number, sum, ...]] an index that the leader has applied, and one byte for each segment:
-//	                                               1 if the leader has dropped it (spill_dropped.go).
+//	                                               1 if the leader has dropped it (dropped.go).
 //	3       [queue, partition, position]           the index of the newest snapshot, and the next segments of the state
 //	                                               as [[queue, partition, number, size, sum, position], ...]
-//	4       [queue, partition, number, sum]        the segment's records (its encoded bytes), or nothing if the state
-//	                                               does not have the segment
-//	5       [queue, partition, number, sum, true]  whether the replica may still get an intact copy (spill_status.go),
-//	                                               and the bytes that it can read, which may be wrong (spill_damaged.go)
+//	4       [queue, partition, number, sum]        the segment's records, or nothing if the state does not have it
+//	5       [queue, partition, number, sum, true]  whether the replica may still get an intact copy (status.go),
+//	                                               and the bytes that it can read, which may be wrong (damaged.go)
 //
 // sum is the checksum of the records. position is a cursor for paging, and is valid only at the replica that issued it.
 
@@ -54,17 +52,17 @@ const (
 	silentPause = 2 * time.Second
 )
 
-// handleQuery responds to the query of a peer. A query may arrive before Start has set s.replica, and then waits.
-func (s *Slot) handleQuery(ctx context.Context, query []byte) ([]byte, error) {
+// HandleQuery implements replication.Config.HandleQuery. A peer's query that arrives before Start waits for it.
+func (k *Keeper) HandleQuery(ctx context.Context, query []byte) ([]byte, error) {
 	r := msgpack.NewReader(query)
 	kind := r.ArrayLen(damagedQuery) // the argument is the largest length allowed
 	switch kind {
 	case votersQuery:
-		<-s.started
-		return s.encodeVoters(), r.Finish()
+		<-k.started
+		return k.encodeVoters(), r.Finish()
 	case droppedQuery:
-		<-s.started
-		return s.handleDroppedQuery(&r)
+		<-k.started
+		return k.handleDroppedQuery(&r)
 	}
 
 	var segment queue.Segment
@@ -82,14 +80,14 @@ func (s *Slot) handleQuery(ctx context.Context, query []byte) ([]byte, error) {
 		return nil, err
 	}
 
-	<-s.started
+	<-k.started
 	switch kind {
 	case damagedQuery:
-		return s.handleDamagedQuery(ctx, &segment), nil
+		return k.handleDamagedQuery(ctx, &segment), nil
 	case recordsQuery:
-		return s.handleRecordsQuery(ctx, &segment)
+		return k.handleRecordsQuery(ctx, &segment)
 	default:
-		return s.handleListQuery(cursor), nil
+		return k.handleListQuery(cursor), nil
 	}
 }
 
@@ -129,7 +127,7 @@ type listCursor struct {
 }
 
 // listSegments returns the index of a peer's newest snapshot, and all segments of its state, without their records.
-func (s *Slot) listSegments(ctx context.Context, peer replicas.MemberName) (index uint64, all []queue.Segment,
+func (k *Keeper) listSegments(ctx context.Context, peer replicas.MemberName) (index uint64, all []queue.Segment,
 	_ error) {
 	var cursor listCursor
 	for firstPage := true; ; firstPage = false {
@@ -137,7 +135,7 @@ func (s *Slot) listSegments(ctx context.Context, peer replicas.MemberName) (inde
 		writeQueryKind(&w, listQuery)
 		writePartition(&w, cursor.partition)
 		w.Int64(cursor.position)
-		response, err := s.replica.QueryPeer(ctx, peer, w.Body())
+		response, err := k.replica.QueryPeer(ctx, peer, w.Body())
 		if err != nil {
 			return 0, nil, err
 		}
@@ -158,9 +156,9 @@ func (s *Slot) listSegments(ctx context.Context, peer replicas.MemberName) (inde
 }
 
 // handleListQuery encodes the page of the state's segments that follows cursor.
-func (s *Slot) handleListQuery(cursor listCursor) []byte {
-	index := s.replica.Status().SnapshotIndex // read before the state, so that the state is at least as new
-	page := s.stateSegments().After(cursor.partition, cursor.position, segmentsListedMax)
+func (k *Keeper) handleListQuery(cursor listCursor) []byte {
+	index := k.replica.Status().SnapshotIndex // read before the state, so that the state is at least as new
+	page := k.stateSegments().After(cursor.partition, cursor.position, segmentsListedMax)
 	var w msgpack.Writer
 	w.Uint64(index)
 	w.ArrayLen(len(page))
@@ -194,25 +192,25 @@ func decodeSegments(response []byte) (index uint64, segments []queue.Segment, er
 }
 
 // members returns the names of all replicas of the slot, including this one.
-func (s *Slot) members() []replicas.MemberName {
-	members := s.replica.Configuration()
+func (k *Keeper) members() []replicas.MemberName {
+	members := k.replica.Configuration()
 	return slices.Concat(members.Voters, members.Learners)
 }
 
 // noteFetched counts and logs a segment that a member has supplied.
-func (s *Slot) noteFetched(segment *queue.Segment, from replicas.MemberName) {
-	s.segmentsFromPeers.Add(1)
-	s.host.Log.Info("fetched stored messages from another host",
-		"slot", s.number, "partition", segment.ID.Partition.String(), "run", segment.ID.Number, "host", from)
+func (k *Keeper) noteFetched(segment *queue.Segment, from replicas.MemberName) {
+	k.segmentsFromPeers.Add(1)
+	k.host.Log.Info("fetched stored messages from another host",
+		"slot", k.number, "partition", segment.ID.Partition.String(), "run", segment.ID.Number, "host", from)
 }
 
 // queryRecords returns a peer's verified records of a segment. It returns nil and no error if the peer's state does not
 // have the segment.
-func (s *Slot) queryRecords(ctx context.Context, peer replicas.MemberName, segment *queue.Segment) ([]byte, error) {
+func (k *Keeper) queryRecords(ctx context.Context, peer replicas.MemberName, segment *queue.Segment) ([]byte, error) {
 	var w msgpack.Writer
 	writeQueryKind(&w, recordsQuery)
 	writeSegmentName(&w, segment)
-	records, err := s.queryUnlessSilent(ctx, peer, w.Body())
+	records, err := k.queryUnlessSilent(ctx, peer, w.Body())
 	if err != nil || len(records) == 0 {
 		return nil, err
 	}
@@ -224,14 +222,14 @@ func (s *Slot) queryRecords(ctx context.Context, peer replicas.MemberName, segme
 
 // handleRecordsQuery returns the records of a segment from this host's disk or memory, or nil if the state does not
 // have the segment.
-func (s *Slot) handleRecordsQuery(ctx context.Context, segment *queue.Segment) ([]byte, error) {
-	records, err := s.store.Await(ctx, segment) // reads and verifies it, and waits for a slow disk
+func (k *Keeper) handleRecordsQuery(ctx context.Context, segment *queue.Segment) ([]byte, error) {
+	records, err := k.store.Await(ctx, segment) // reads and verifies it, and waits for a slow disk
 	if !errors.Is(err, segmentstore.ErrMissing) {
 		return records, err
 	}
-	s.mu.Lock()
-	records, inState := s.state.HasSegment(segment)
-	s.mu.Unlock()
+	k.mu.Lock()
+	records, inState := k.state.HasSegment(segment)
+	k.mu.Unlock()
 	if inState && records == nil {
 		// The segment is still needed, but this host has lost it. That must be an error, because an empty response would
 		// tell the peer that the segment is no longer needed.
@@ -241,23 +239,23 @@ func (s *Slot) handleRecordsQuery(ctx context.Context, segment *queue.Segment) (
 }
 
 // queryUnlessSilent sends a query to a peer. It fails at once if a recent query to that peer has timed out.
-func (s *Slot) queryUnlessSilent(ctx context.Context, peer replicas.MemberName, query []byte) ([]byte, error) {
-	began := s.host.Clock.Now()
-	s.mu.Lock()
-	maps.DeleteFunc(s.silentSince, func(_ replicas.MemberName, at time.Time) bool { return began.Sub(at) >= silentPause })
-	_, silent := s.silentSince[peer]
-	s.mu.Unlock()
+func (k *Keeper) queryUnlessSilent(ctx context.Context, peer replicas.MemberName, query []byte) ([]byte, error) {
+	began := k.host.Clock.Now()
+	k.mu.Lock()
+	maps.DeleteFunc(k.silentSince, func(_ replicas.MemberName, at time.Time) bool { return began.Sub(at) >= silentPause })
+	_, silent := k.silentSince[peer]
+	k.mu.Unlock()
 	if silent {
 		return nil, fmt.Errorf("%s has not responded to the previous request", peer)
 	}
 
-	response, err := s.replica.QueryPeer(ctx, peer, query)
-	now := s.host.Clock.Now()
+	response, err := k.replica.QueryPeer(ctx, peer, query)
+	now := k.host.Clock.Now()
 	gotNoResponse := err != nil && !isRejection(err) && ctx.Err() == nil
 	if gotNoResponse && now.Sub(began) >= silentAfter {
-		s.mu.Lock()
-		s.silentSince[peer] = now
-		s.mu.Unlock()
+		k.mu.Lock()
+		k.silentSince[peer] = now
+		k.mu.Unlock()
 	}
 	return response, err
 }

@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"cmp"
@@ -15,9 +15,9 @@ import (
 	"chasqui/node"
 )
 
-// A backlog on disk is reloaded in order. So a segment (a batch of messages) that is damaged on all hosts blocks the
-// messages after it. An operator can give it up with "chasqui queue give-up". That loses its messages forever, so the
-// leader first queries all members of the slot. It proposes the command only if each of them has just confirmed that
+// A backlog on disk is reloaded in order. So a segment that is damaged on all hosts blocks the messages after it. An
+// operator can give it up with "chasqui queue give-up". That loses its messages forever, so the leader first queries
+// all members of the slot. It proposes the command only if each of them has just confirmed that
 //
 //   - it has applied the Raft entry that created the segment, and so must have stored it;
 //   - its copy does not have the right checksum, not even in combination with the other copies;
@@ -36,9 +36,9 @@ var errPartitionMigrates = errors.New("the partition is migrating to another slo
 //
 // The segments come in the order of their numbers, starting above after. next is the value of after for the next page,
 // or 0 if there is none.
-func (s *Slot) ListLost(ctx context.Context, id queue.PartitionID, after uint64) (lost []backend.LostSegment,
+func (k *Keeper) ListLost(ctx context.Context, id queue.PartitionID, after uint64) (lost []backend.LostSegment,
 	next uint64, err error) {
-	lists, salvage, err := s.currentSegments(ctx, id)
+	lists, salvage, err := k.currentSegments(ctx, id)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -54,12 +54,12 @@ func (s *Slot) ListLost(ctx context.Context, id queue.PartitionID, after uint64)
 		return cmp.Compare(lostNumber(a.ID), lostNumber(b.ID))
 	})
 
-	began := s.host.Clock.Now()
+	began := k.host.Clock.Now()
 	for i := range segments {
-		if i > 0 && (len(lost) == backend.LostPageMax || node.Since(s.host.Clock, began) >= lostPageTime) {
+		if i > 0 && (len(lost) == backend.LostPageMax || node.Since(k.host.Clock, began) >= lostPageTime) {
 			return lost, lostNumber(segments[i-1].ID), nil
 		}
-		description, err := s.describeLost(ctx, salvage, &segments[i])
+		description, err := k.describeLost(ctx, salvage, &segments[i])
 		if err != nil {
 			return nil, 0, err
 		}
@@ -73,13 +73,13 @@ func (s *Slot) ListLost(ctx context.Context, id queue.PartitionID, after uint64)
 
 // SalvageLost describes one segment that ListLost has returned, with its readable messages. The result is empty if the
 // segment is not lost. SalvageLost fails on a follower.
-func (s *Slot) SalvageLost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
-	lists, salvage, err := s.currentSegments(ctx, id)
+func (k *Keeper) SalvageLost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
+	lists, salvage, err := k.currentSegments(ctx, id)
 	segment := findSegment(lists, number)
 	if err != nil || segment == nil {
 		return nil, err
 	}
-	description, err := s.describeLost(ctx, salvage, segment)
+	description, err := k.describeLost(ctx, salvage, segment)
 	if description == nil {
 		return nil, err
 	}
@@ -88,18 +88,18 @@ func (s *Slot) SalvageLost(ctx context.Context, id queue.PartitionID, number uin
 
 // currentSegments is a linearizable read of the segments of a partition and its message log. salvage is a copy of the
 // partition, with which damaged segments can be decoded. There are no segments if the slot lacks the partition.
-func (s *Slot) currentSegments(ctx context.Context, id queue.PartitionID) (lists queue.SegmentLists,
+func (k *Keeper) currentSegments(ctx context.Context, id queue.PartitionID) (lists queue.SegmentLists,
 	salvage queue.Salvage, err error) {
-	if err := s.replica.ReadBarrier(ctx); err != nil {
+	if err := k.replica.ReadBarrier(ctx); err != nil {
 		return nil, salvage, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	lists, migrating := s.state.SegmentsOf(id)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	lists, migrating := k.state.SegmentsOf(id)
 	if migrating {
 		return nil, salvage, errPartitionMigrates
 	}
-	salvage, _ = s.state.Salvage(id)
+	salvage, _ = k.state.Salvage(id)
 	return lists, salvage, nil
 }
 
@@ -122,34 +122,32 @@ func findSegment(lists queue.SegmentLists, number uint64) *queue.LinkedSegment {
 }
 
 // describeLost describes a segment, with its readable messages. It returns nil if the segment is not lost.
-func (s *Slot) describeLost(ctx context.Context, salvage queue.Salvage,
+func (k *Keeper) describeLost(ctx context.Context, salvage queue.Salvage,
 	segment *queue.LinkedSegment) (*backend.LostSegment, error) {
-	damaged, err := s.recoverSegment(ctx, &segment.Segment)
+	damaged, err := k.recoverSegment(ctx, &segment.Segment)
 	if damaged == nil {
 		return nil, err
 	}
 	var readable []queue.Peeked
 	if len(damaged.copies) > 0 {
-		readable = s.readableMessages(ctx, salvage, &segment.Segment, damaged.copies)
+		readable = k.readableMessages(ctx, salvage, &segment.Segment, damaged.copies)
 	}
 	return &backend.LostSegment{
-		Segment: lostNumber(segment.ID), Messages: segment.MessagesWithBodies(s.hasBodies), OldestMs: segment.OldestMs,
+		Segment: lostNumber(segment.ID), Messages: segment.MessagesWithBodies(k.hasBodies), OldestMs: segment.OldestMs,
 		NewestMs: segment.NewestMs, Readable: len(readable), PossibleHolders: damaged.describeHolders(), Found: readable,
 	}, nil
 }
 
 // readableMessages returns the messages that can still be read, with their bodies, from damaged copies of a segment.
-func (s *Slot) readableMessages(ctx context.Context, salvage queue.Salvage, segment *queue.Segment,
+func (k *Keeper) readableMessages(ctx context.Context, salvage queue.Salvage, segment *queue.Segment,
 	copies [][]byte) []queue.Peeked {
-	reader := s.newBodyReader(ctx)
 	if segment.IsBodySegment() { // it stores the bodies of messages whose other fields are elsewhere
-		return salvage.ReadableBodies(segment, copies, func(other *queue.Segment) ([]byte, error) {
-			return s.readSegment(ctx, other)
-		})
+		read := func(other *queue.Segment) ([]byte, error) { return k.Read(ctx, other) }
+		return salvage.ReadableBodies(segment, copies, read)
 	}
 	// These messages may refer to bodies in other segments, and the damage may be in such a reference.
 	messages := salvage.Readable(segment, copies)
-	if err := reader.Read(segmentstore.LackingBodies(messages)); err != nil {
+	if err := k.ReadBodies(ctx, segmentstore.LackingBodies(messages)); err != nil {
 		return segmentstore.OnlyWithBodies(messages) // leaves out those whose bodies could not be read
 	}
 	return messages
@@ -158,29 +156,20 @@ func (s *Slot) readableMessages(ctx context.Context, salvage queue.Salvage, segm
 // recoverSegment makes sure that this host can read a segment. If necessary, it fetches the segment from the other
 // members, and writes it to disk. If they cannot supply an intact copy, it returns their damaged copies, and no error.
 // It returns nil if the state has dropped the segment meanwhile.
-func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*damagedSegment, error) {
-	if _, err := s.recordsOf(segment); err == nil || !s.stillNeeds(segment) {
+func (k *Keeper) recoverSegment(ctx context.Context, segment *queue.Segment) (*DamagedError, error) {
+	if _, err := k.ReadLocal(segment); err == nil || !k.stillNeeds(segment) {
 		return nil, nil
 	}
-	records, err := s.fetchSegment(ctx, segment)
-	var damaged *damagedSegment
-	switch {
-	case errors.As(err, &damaged):
+	records, err := k.Fetch(ctx, segment)
+	if damaged, ok := errors.AsType[*DamagedError](err); ok {
 		return damaged, nil
-	case err != nil:
+	}
+	if err != nil {
 		return nil, err
 	}
 	intact := *segment
 	intact.Records = records
-	return nil, s.put([]queue.Segment{intact})
-}
-
-// stillNeeds reports whether the current state has a segment.
-func (s *Slot) stillNeeds(segment *queue.Segment) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, ok := s.state.HasSegment(segment)
-	return ok
+	return nil, k.put([]queue.Segment{intact})
 }
 
 // GiveUp discards the segment with the given number, so that its partition can continue without it. operator is who has
@@ -188,14 +177,14 @@ func (s *Slot) stillNeeds(segment *queue.Segment) bool {
 //
 // It returns how many messages are lost. If the segment must not be given up, refusal says why. If the segment is gone,
 // is readable or could be repaired, GiveUp discards nothing and returns zero values.
-func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
+func (k *Keeper) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	operator string) (messages int, refusal string, err error) {
-	lists, _, err := s.currentSegments(ctx, id)
+	lists, _, err := k.currentSegments(ctx, id)
 	segment := findSegment(lists, number)
 	if err != nil || segment == nil {
 		return 0, "", err
 	}
-	damaged, err := s.recoverSegment(ctx, &segment.Segment)
+	damaged, err := k.recoverSegment(ctx, &segment.Segment)
 	if err != nil || damaged == nil {
 		return 0, "", err
 	}
@@ -204,13 +193,13 @@ func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	}
 	// Those of its messages whose bodies were given up before have been counted then.
 	countedBefore := segment.Messages - segment.MessagesWithBodies(func(id queue.SegmentID) bool {
-		_, exists := s.bodySegment(id)
+		_, exists := k.bodySegment(id)
 		return exists
 	})
 
 	payload := &queue.GiveUp{Segment: segment.ID.Number, Sum: segment.Sum}
 	command := queue.Command{Partition: id, Kind: queue.KindGiveUp, GiveUp: payload}
-	applied, err := s.replica.Propose(ctx, command.Encode())
+	applied, err := k.replica.Propose(ctx, command.Encode())
 	if err != nil {
 		return 0, "", err
 	}
@@ -220,9 +209,9 @@ func (s *Slot) GiveUp(ctx context.Context, id queue.PartitionID, number uint64,
 	}
 
 	messages = max(0, result.GivenUp-countedBefore)
-	s.noteGivenUp(segment.ID)
-	account, name := s.QueueOf(id)
-	s.host.Log.Warn("an operator gave up messages that no host can read", "operator", operator, "slot", s.number,
+	k.noteGivenUp(segment.ID)
+	account, name := k.queueOf(id)
+	k.host.Log.Warn("an operator gave up messages that no host can read", "operator", operator, "slot", k.number,
 		"account", account, "queue", name, "partition", segment.ID.Partition.String(), "run", segment.ID.Number,
 		"messages", messages, "from", formatTime(segment.OldestMs), "to", formatTime(segment.NewestMs))
 	return messages, "", nil

@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"cmp"
@@ -14,9 +14,9 @@ import (
 	"chasqui/node/replicas"
 )
 
-// The copier fetches many segments (batches of spilled messages) from the other replicas of a slot, and writes them to
-// this host's disk. It is used before a snapshot is installed (spill_install.go), and for repairs (spill_repair.go). It
-// requests a window of segments concurrently, and meanwhile writes those of earlier windows.
+// The copier fetches many segments from the other replicas of a slot, and writes them to this host's disk. It is used
+// before a snapshot is installed (install.go), and for repairs (repair.go). It requests a window of segments
+// concurrently, and meanwhile writes those of earlier windows.
 
 const (
 	// The copier must not starve Raft of network bandwidth, so the first window has one segment. If a window arrives
@@ -29,7 +29,7 @@ const (
 	turnBytes = 64 << 20
 	// busyPutBytes is how many bytes share one fsync on a busy host, so that the fsyncs of the Raft log wait only briefly.
 	busyPutBytes = 400 << 10
-	// If all copies of a segment are damaged, their intact parts may be combined (spill_damaged.go). That is expensive, so
+	// If all copies of a segment are damaged, their intact parts may be combined (damaged.go). That is expensive, so
 	// the copier stops trying it once combinesMax segments could not be supplied.
 	combinesMax = 64
 )
@@ -44,8 +44,7 @@ type unavailableSegment struct {
 
 // copier is the state of one call of copySegments.
 type copier struct {
-	// The Slot provides host, tasks, store and replicas.
-	*Slot
+	*Keeper
 	leader      replicas.MemberName   // "" if this replica leads, or knows no leader
 	others      []replicas.MemberName // all members except the leader and this replica
 	preferred   atomic.Int64          // the index in others of the member that last supplied a segment; it is asked first
@@ -60,24 +59,24 @@ type copier struct {
 //
 // onFetched is called, concurrently, for each segment that a member supplies. progress is called from time to time with
 // the number of bytes that were processed since its previous call.
-func (s *Slot) copySegments(ctx context.Context, leader replicas.MemberName, segments []queue.Segment,
+func (k *Keeper) copySegments(ctx context.Context, leader replicas.MemberName, segments []queue.Segment,
 	onFetched func(*queue.Segment, replicas.MemberName), progress func(bytes int64)) ([]unavailableSegment, error) {
-	c := &copier{Slot: s, leader: leader, others: s.members(), window: 1, onFetched: onFetched}
+	c := &copier{Keeper: k, leader: leader, others: k.members(), window: 1, onFetched: onFetched}
 	// A new replica knows no members, and a lagging one may know only former members. So ask the leader too.
 	if leader != "" && len(segments) > 0 {
-		if voters, err := s.queryVoters(ctx, leader); err == nil {
+		if voters, err := k.queryVoters(ctx, leader); err == nil {
 			c.others = append(c.others, voters...)
 		}
 	}
 	slices.Sort(c.others)
 	c.others = slices.DeleteFunc(slices.Compact(c.others), func(name replicas.MemberName) bool {
-		return name == leader || name == s.replica.Name()
+		return name == leader || name == k.replica.Name()
 	})
 
 	for len(segments) > 0 {
 		n := countFitting(segments, turnBytes)
 		// InTurn lets only a few slots of this host copy at a time.
-		if err := s.replicas.InTurn(ctx, func() error { return c.copy(ctx, segments[:n]) }); err != nil {
+		if err := k.replicas.InTurn(ctx, func() error { return c.copy(ctx, segments[:n]) }); err != nil {
 			return nil, err
 		}
 		progress(sizeOf(segments[:n]))
@@ -214,8 +213,8 @@ func (c *copier) fetchOrCombine(ctx context.Context, segment queue.Segment) fetc
 
 	missing := &unavailableSegment{segment: segment, err: segmentstore.ErrMissing, allResponded: allResponded}
 	if len(c.unavailable) < combinesMax {
-		// As a last resort, fetchSegment asks the members for their damaged copies, and tries to combine them.
-		records, err := c.fetchSegment(ctx, &segment)
+		// As a last resort, Fetch asks the members for their damaged copies, and tries to combine them.
+		records, err := c.Fetch(ctx, &segment)
 		if !errors.Is(err, segmentstore.ErrMissing) {
 			return fetchOutcome{records: records, err: err}
 		}

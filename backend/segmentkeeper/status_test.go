@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"testing"
@@ -16,14 +16,14 @@ func TestOnlyAHostThatHadAnIntactCopyConfirmsALoss(t *testing.T) {
 		require.Equal(t, sent, state)
 		require.Equal(t, "r", string(records))
 
-		damaged := damagedSegment{possibleHolders: []possibleHolder{{hostID: "h1", state: state}}}
-		require.Equal(t, sent == copyWasIntact, damaged.confirmed(), "state %d", sent)
+		damaged := DamagedError{possibleHolders: []possibleHolder{{hostID: "h1", state: state}}}
+		require.Equal(t, sent == copyWasIntact, damaged.Confirmed(), "state %d", sent)
 		require.Len(t, damaged.describeHolders(), 1)
 	}
 }
 
 func TestALossIsConfirmedIfNoHostMayHaveMore(t *testing.T) {
-	var damaged damagedSegment
-	require.True(t, damaged.confirmed())
+	var damaged DamagedError
+	require.True(t, damaged.Confirmed())
 	require.Nil(t, damaged.describeHolders())
 }

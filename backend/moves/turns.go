@@ -1,4 +1,4 @@
-package slot
+package moves
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 )
 
 // A transfer to an unavailable target takes transferTimeout to fail. So the partitions of a slot transfer their batches
-// concurrently (move.go), and this file decides which of them may begin. It ensures that batches for unavailable
+// concurrently (driver.go), and this file decides which of them may begin. It ensures that batches for unavailable
 // targets leave capacity to the others. Each partition has one batch at a time, because its moves must arrive in order.
 
 const (

@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"cmp"
@@ -13,9 +13,9 @@ import (
 	"chasqui/node/health"
 )
 
-// A segment (a batch of messages on disk) is lost if no reachable member of the slot has an intact copy. Reloads,
-// backups and repairs each find some of the lost segments. This file collects them, and tells operators how many
-// messages each queue has lost in this slot.
+// A segment is lost if no reachable member of the slot has an intact copy. Reloads, backups and repairs each find some
+// of the lost segments. This file collects them, and tells operators how many messages each queue has lost in this
+// slot.
 //
 // The first loss of a queue makes the store verify all segments of that queue. Until that has ended, and the peers have
 // been asked for each damaged segment, the count says that it is incomplete.
@@ -32,7 +32,7 @@ const (
 
 // losses is what a replica knows about lost segments. The zero value knows of none.
 type losses struct {
-	mu sync.Mutex // guards the fields below; locked before Slot.mu
+	mu sync.Mutex // guards the fields below; locked before Keeper.mu
 	// segments are those that no member has supplied at the latest attempt.
 	segments map[queue.SegmentID]bool
 	// queues has, by their IDs, the queues of whose losses operators are told.
@@ -51,31 +51,31 @@ type queueLoss struct {
 	segments int
 }
 
-// reportLostSegment warns operators of a segment that no host can read. If err is a *damagedSegment, the warning lists
-// the hosts that may still have an intact copy.
-func (s *Slot) reportLostSegment(segment *queue.Segment, err error) {
-	s.losses.mu.Lock()
-	defer s.losses.mu.Unlock()
-	s.recordLostSegment(segment, err)
-	if s.host.Clock.Now().Sub(s.losses.reportedAt) >= lossReportPause { // otherwise the next repair reports it
-		s.reportLosses()
+// ReportLost warns operators of a segment that no host can read. If err is a *DamagedError, the warning lists the hosts
+// that may still have an intact copy.
+func (k *Keeper) ReportLost(segment *queue.Segment, err error) {
+	k.losses.mu.Lock()
+	defer k.losses.mu.Unlock()
+	k.recordLostSegment(segment, err)
+	if k.host.Clock.Now().Sub(k.losses.reportedAt) >= lossReportPause { // otherwise the next repair reports it
+		k.reportLosses()
 	}
 }
 
 // reportUnavailable warns operators of the segments that no member has supplied in a repair. confirmed says whether a
 // segment justifies a warning. Any other segment is counted only if its queue has such a segment. reportUnavailable
 // returns how many messages are lost.
-func (s *Slot) reportUnavailable(unavailable []unavailableSegment, confirmed func(queue.SegmentID) bool) int {
-	s.losses.mu.Lock()
-	defer s.losses.mu.Unlock()
+func (k *Keeper) reportUnavailable(unavailable []unavailableSegment, confirmed func(queue.SegmentID) bool) int {
+	k.losses.mu.Lock()
+	defer k.losses.mu.Unlock()
 	for i := range unavailable {
 		if u := &unavailable[i]; confirmed(u.segment.ID) {
-			s.recordLostSegment(&u.segment, u.err)
+			k.recordLostSegment(&u.segment, u.err)
 		} else {
-			s.losses.addSegment(u.segment.ID)
+			k.losses.addSegment(u.segment.ID)
 		}
 	}
-	return s.reportLosses()
+	return k.reportLosses()
 }
 
 func (l *losses) addSegment(id queue.SegmentID) {
@@ -86,84 +86,84 @@ func (l *losses) addSegment(id queue.SegmentID) {
 	l.segments[id] = true
 }
 
-// recordLostSegment adds a segment and its queue to s.losses. The caller holds s.losses.mu.
-func (s *Slot) recordLostSegment(segment *queue.Segment, err error) {
-	s.losses.addSegment(segment.ID)
+// recordLostSegment adds a segment and its queue to k.losses. The caller holds k.losses.mu.
+func (k *Keeper) recordLostSegment(segment *queue.Segment, err error) {
+	k.losses.addSegment(segment.ID)
 	owner := segment.ID.Owner()
-	q := s.losses.queues[owner.Queue]
+	q := k.losses.queues[owner.Queue]
 	if q == nil {
-		account, name := s.QueueOf(owner)
+		account, name := k.queueOf(owner)
 		q = &queueLoss{subject: account + "/" + name}
-		s.losses.queues[owner.Queue] = q
+		k.losses.queues[owner.Queue] = q
 	}
-	if damaged, ok := errors.AsType[*damagedSegment](err); ok {
+	if damaged, ok := errors.AsType[*DamagedError](err); ok {
 		q.holders = damaged.describeHolders()
 	}
 }
 
-// reportLosses updates the problem health.MessagesMissing of each queue in s.losses, and returns how many messages are
-// lost. The caller holds s.losses.mu.
-func (s *Slot) reportLosses() (messages int) {
-	if len(s.losses.segments)+len(s.losses.queues) == 0 {
+// reportLosses updates the problem health.MessagesMissing of each queue in k.losses, and returns how many messages are
+// lost. The caller holds k.losses.mu.
+func (k *Keeper) reportLosses() (messages int) {
+	if len(k.losses.segments)+len(k.losses.queues) == 0 {
 		return 0
 	}
-	s.losses.reportedAt = s.host.Clock.Now()
-	counts := s.countLosses()
-	setAside := s.describeSetAside()
-	others := health.Loss{Slot: s.number}
+	k.losses.reportedAt = k.host.Clock.Now()
+	counts := k.countLosses()
+	setAside := k.describeSetAside()
+	others := health.Loss{Slot: k.number}
 	affected := 0
-	for _, id := range slices.Sorted(maps.Keys(s.losses.queues)) {
-		q := s.losses.queues[id]
+	for _, id := range slices.Sorted(maps.Keys(k.losses.queues)) {
+		q := k.losses.queues[id]
 		if q.segments == 0 {
-			s.endLoss(id)
+			k.endLoss(id)
 			continue
 		}
 		loss := counts[id]
-		loss.Incomplete = loss.Incomplete || s.store.HasSuspects()
+		loss.Incomplete = loss.Incomplete || k.store.HasSuspects()
 		loss.Notes = slices.Concat(q.holders, setAside)
 		// A segment blocks its queue even if all its messages were counted before, with their bodies.
 		messages += max(1, loss.Messages)
 		affected++
 		if affected <= lossesNamedMax {
-			s.host.Problems.NoteProblem(health.MessagesMissing.Keep(), loss.Problem(q.subject))
+			k.host.Problems.NoteProblem(health.MessagesMissing.Keep(), loss.Problem(q.subject))
 		} else {
-			s.host.Problems.ClearLoss(q.subject, s.number)
+			k.host.Problems.ClearLoss(q.subject, k.number)
 			others.Add(loss)
 		}
 	}
 	if affected > lossesNamedMax {
 		others.AddNotes([]string{fmt.Sprintf("slot %d has %d such queues, which are named once the first are given up",
-			s.number, affected-lossesNamedMax)})
-		s.host.Problems.NoteProblem(health.MessagesMissing.Keep(), others.Problem(otherQueues))
+			k.number, affected-lossesNamedMax)})
+		k.host.Problems.NoteProblem(health.MessagesMissing.Keep(), others.Problem(otherQueues))
 	} else {
-		s.host.Problems.ClearLoss(otherQueues, s.number)
+		k.host.Problems.ClearLoss(otherQueues, k.number)
 	}
 	return messages
 }
 
-// countLosses returns the losses of the queues in s.losses, by their IDs. It forgets the segments that were repaired or
-// dropped, and has the store verify the segments of new queues. The caller holds s.losses.mu.
-func (s *Slot) countLosses() map[uint64]*health.Loss {
+// countLosses returns the losses of the queues in k.losses, by their IDs. It forgets the segments that were repaired or
+// dropped, and has the store verify the segments of new queues. The caller holds k.losses.mu.
+func (k *Keeper) countLosses() map[uint64]*health.Loss {
 	counts := map[uint64]*health.Loss{}
-	for id, q := range s.losses.queues {
-		counts[id] = &health.Loss{Slot: s.number}
+	for id, q := range k.losses.queues {
+		counts[id] = &health.Loss{Slot: k.number}
 		q.segments = 0
 	}
 	stillLost := map[queue.SegmentID]bool{}
 	var suspects []queue.SegmentID
-	for segment := range s.stateSegments().Linked() {
-		missing := s.isMissing(&segment.Segment)
-		if missing && s.losses.segments[segment.ID] {
+	for segment := range k.stateSegments().Linked() {
+		missing := k.isMissing(&segment.Segment)
+		if missing && k.losses.segments[segment.ID] {
 			stillLost[segment.ID] = true
 		}
 		id := segment.ID.Partition.Queue
-		q := s.losses.queues[id]
+		q := k.losses.queues[id]
 		switch {
 		case q == nil:
 		case stillLost[segment.ID]:
 			q.segments++
 			loss := health.Loss{
-				Messages: segment.MessagesWithBodies(s.hasBodies), OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
+				Messages: segment.MessagesWithBodies(k.hasBodies), OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
 			}
 			if segment.Delayed() {
 				loss.Delayed = loss.Messages
@@ -172,45 +172,45 @@ func (s *Slot) countLosses() map[uint64]*health.Loss {
 		case missing: // the peers have yet to be asked
 			counts[id].Incomplete = true
 		case !q.suspected:
-			suspects = append(suspects, s.store.StoredID(&segment.Segment))
+			suspects = append(suspects, k.store.StoredID(&segment.Segment))
 		}
 	}
-	s.losses.segments = stillLost
+	k.losses.segments = stillLost
 
 	// The state lists its partitions in any order.
 	slices.SortFunc(suspects, func(a, b queue.SegmentID) int {
 		return cmp.Or(a.Partition.Compare(b.Partition), cmp.Compare(a.Number, b.Number))
 	})
-	s.store.Suspect(suspects)
-	for _, q := range s.losses.queues {
+	k.store.Suspect(suspects)
+	for _, q := range k.losses.queues {
 		q.suspected = true
 	}
 	return counts
 }
 
 // hasBodies reports whether the state has a body segment, and this host can read it as far as is known.
-func (s *Slot) hasBodies(id queue.SegmentID) bool {
-	segment, ok := s.bodySegment(id)
-	return ok && !s.isMissing(&segment)
+func (k *Keeper) hasBodies(id queue.SegmentID) bool {
+	segment, ok := k.bodySegment(id)
+	return ok && !k.isMissing(&segment)
 }
 
 // noteGivenUp ends the warning about a queue when its last lost segment has been given up.
-func (s *Slot) noteGivenUp(id queue.SegmentID) {
-	s.losses.mu.Lock()
-	defer s.losses.mu.Unlock()
-	q := s.losses.queues[id.Partition.Queue]
-	if q == nil || !s.losses.segments[id] {
+func (k *Keeper) noteGivenUp(id queue.SegmentID) {
+	k.losses.mu.Lock()
+	defer k.losses.mu.Unlock()
+	q := k.losses.queues[id.Partition.Queue]
+	if q == nil || !k.losses.segments[id] {
 		return
 	}
-	delete(s.losses.segments, id)
+	delete(k.losses.segments, id)
 	q.segments--
 	if q.segments <= 0 {
-		s.endLoss(id.Partition.Queue)
+		k.endLoss(id.Partition.Queue)
 	}
 }
 
-// endLoss ends the warning about a queue. The caller holds s.losses.mu.
-func (s *Slot) endLoss(queueID uint64) {
-	s.host.Problems.ClearLoss(s.losses.queues[queueID].subject, s.number)
-	delete(s.losses.queues, queueID)
+// endLoss ends the warning about a queue. The caller holds k.losses.mu.
+func (k *Keeper) endLoss(queueID uint64) {
+	k.host.Problems.ClearLoss(k.losses.queues[queueID].subject, k.number)
+	delete(k.losses.queues, queueID)
 }

@@ -1,4 +1,4 @@
-package slot
+package segmentkeeper
 
 import (
 	"context"
@@ -15,10 +15,9 @@ import (
 	"chasqui/node/replication"
 )
 
-// A Raft snapshot contains only references to segments, which are batches of spilled messages on disk. So before a
-// replica installs the leader's snapshot, it must copy the segments that it lacks. This is the prefetch. It may take
-// far longer than one InstallSnapshot call, so it runs in the background, and the replica rejects the snapshot until it
-// is done.
+// A Raft snapshot contains only references to segments. So before a replica installs the leader's snapshot, it must
+// copy the segments that it lacks. This is the prefetch. It may take far longer than one InstallSnapshot call, so it
+// runs in the background, and the replica rejects the snapshot until it is done.
 //
 // The replica copies the segments of the leader's current state, which is newer than the snapshot. The snapshot may
 // refer to segments that this state no longer has. These are not needed, because the Raft entries after the snapshot
@@ -47,31 +46,31 @@ type prefetch struct {
 // isRunning reports whether a prefetch is in progress. The caller holds p.mu.
 func (p *prefetch) isRunning() bool { return p.done != nil }
 
-// prepareInstall implements replication.Config.PrepareRestore. sender is the peer that wants to send a snapshot, and
-// index is the snapshot's index. The result is nil if the snapshot can be installed. If necessary, prepareInstall
+// PrepareInstall implements replication.Config.PrepareRestore. sender is the peer that wants to send a snapshot, and
+// index is the snapshot's index. The result is nil if the snapshot can be installed. If necessary, PrepareInstall
 // starts a prefetch, and waits for it. If ctx ends first, it returns an error, and the prefetch continues for the
 // sender's next attempt.
-func (s *Slot) prepareInstall(ctx context.Context, sender replicas.MemberName, index uint64) error {
+func (k *Keeper) PrepareInstall(ctx context.Context, sender replicas.MemberName, index uint64) error {
 	select {
-	case <-s.started: // Raft may call this before Start has set s.replica
+	case <-k.started: // Raft may call this before Start
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 
-	p := &s.prefetch
+	p := &k.prefetch
 	p.mu.Lock()
 	p.offeredIndex = max(p.offeredIndex, index)
 	if index <= p.readyIndex {
-		p.touchedAt = s.host.Clock.Now()
+		p.touchedAt = k.host.Clock.Now()
 		p.mu.Unlock()
 		return nil
 	}
 	if !p.isRunning() {
 		done := make(chan struct{})
 		p.done = done
-		p.touchedAt = s.host.Clock.Now()
-		run := func(ctx context.Context) { s.runPrefetch(ctx, sender, done) }
-		if !s.tasks.Go(fmt.Sprintf("slot %d prefetches segments", s.number), run) {
+		p.touchedAt = k.host.Clock.Now()
+		run := func(ctx context.Context) { k.runPrefetch(ctx, sender, done) }
+		if !k.tasks.Go(fmt.Sprintf("slot %d prefetches segments", k.number), run) {
 			close(done)
 		}
 	}
@@ -92,9 +91,9 @@ func (s *Slot) prepareInstall(ctx context.Context, sender replicas.MemberName, i
 }
 
 // runPrefetch executes a prefetch, records its result, and closes done.
-func (s *Slot) runPrefetch(ctx context.Context, sender replicas.MemberName, done chan struct{}) {
-	index, err := s.prefetchSegments(ctx, sender)
-	p := &s.prefetch
+func (k *Keeper) runPrefetch(ctx context.Context, sender replicas.MemberName, done chan struct{}) {
+	index, err := k.prefetchSegments(ctx, sender)
+	p := &k.prefetch
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.err = err
@@ -102,37 +101,37 @@ func (s *Slot) runPrefetch(ctx context.Context, sender replicas.MemberName, done
 		p.readyIndex = index
 	}
 	p.done = nil
-	p.touchedAt = s.host.Clock.Now()
+	p.touchedAt = k.host.Clock.Now()
 	close(done)
 }
 
 // prefetchSegments copies those segments of the peer's state that this replica lacks. It returns the index of the
 // peer's newest snapshot. If the error is nil, that snapshot may be installed.
-func (s *Slot) prefetchSegments(ctx context.Context, sender replicas.MemberName) (index uint64, err error) {
-	index, listed, err := s.listSegments(ctx, sender)
+func (k *Keeper) prefetchSegments(ctx context.Context, sender replicas.MemberName) (index uint64, err error) {
+	index, listed, err := k.listSegments(ctx, sender)
 	if err != nil {
 		return 0, err
 	}
-	s.prefetch.mu.Lock()
-	s.prefetch.readyIndex = 0 // the segments of the previous prefetch are no longer protected
-	s.prefetch.wanted = listed
-	s.prefetch.installed = false
-	s.prefetch.mu.Unlock()
-	s.store.AwaitSweep() // a running sweep may still delete listed segments, but later sweeps keep them
+	k.prefetch.mu.Lock()
+	k.prefetch.readyIndex = 0 // the segments of the previous prefetch are no longer protected
+	k.prefetch.wanted = listed
+	k.prefetch.installed = false
+	k.prefetch.mu.Unlock()
+	k.store.AwaitSweep() // a running sweep may still delete listed segments, but later sweeps keep them
 
-	unverified := s.notKnownDurable(listed)
+	unverified := k.notKnownDurable(listed)
 	ignoreFetched := func(*queue.Segment, replicas.MemberName) {}
-	failedCopies, err := s.copySegments(ctx, sender, unverified, ignoreFetched, s.reportCopy(unverified))
+	failedCopies, err := k.copySegments(ctx, sender, unverified, ignoreFetched, k.reportCopy(unverified))
 	if err != nil {
-		s.reportIncomplete(sizeOf(unverified), ", and cannot copy them: "+err.Error())
+		k.reportIncomplete(sizeOf(unverified), ", and cannot copy them: "+err.Error())
 		return index, err
 	}
 	if len(failedCopies) == 0 {
-		s.host.Problems.Clear(health.CopyIncomplete, s.groupName())
+		k.host.Problems.Clear(health.CopyIncomplete, k.groupName())
 		return index, nil
 	}
 
-	// No reachable host has supplied these segments. spill_incomplete.go decides whether to install without them.
+	// No reachable host has supplied these segments. incomplete.go decides whether to install without them.
 	var onNoHost []queue.Segment
 	for _, failed := range failedCopies {
 		onNoHost = append(onNoHost, failed.segment)
@@ -141,22 +140,22 @@ func (s *Slot) prefetchSegments(ctx context.Context, sender replicas.MemberName)
 	for _, segment := range listed {
 		listedSums[segment.ID] = segment.Sum
 	}
-	return index, s.allowIncompleteInstall(ctx, sender, onNoHost, listedSums)
+	return index, k.allowIncompleteInstall(ctx, sender, onNoHost, listedSums)
 }
 
 // notKnownDurable returns those of a peer's segments that are not known to be durable on this host. copySegments
 // verifies them, and fetches only those that are not intact.
-func (s *Slot) notKnownDurable(listed []queue.Segment) (unverified []queue.Segment) {
+func (k *Keeper) notKnownDurable(listed []queue.Segment) (unverified []queue.Segment) {
 	// That the store has a segment is not enough, because it may be a torn write of an earlier process. But the state
 	// frees a segment's copy in memory (Records) only after the write has completed. So a stored segment is durable if the
 	// state refers to it, and has no such copy.
 	durable := map[queue.SegmentID]bool{}
-	for segment := range s.stateSegments().All() {
-		durable[segment.ID] = segment.Records == nil && s.store.Has(&segment)
+	for segment := range k.stateSegments().All() {
+		durable[segment.ID] = segment.Records == nil && k.store.Has(&segment)
 	}
 	for _, segment := range listed {
 		// The local segment with this ID may differ from the peer's. Has also compares the checksums.
-		if !durable[segment.ID] || !s.store.Has(&segment) {
+		if !durable[segment.ID] || !k.store.Has(&segment) {
 			unverified = append(unverified, segment)
 		}
 	}
@@ -165,13 +164,13 @@ func (s *Slot) notKnownDurable(listed []queue.Segment) (unverified []queue.Segme
 
 // prefetchedToKeep returns the prefetched segments that a sweep of the disk must not delete. It forgets them once they
 // are no longer useful, or have not been used for prefetchKeep.
-func (s *Slot) prefetchedToKeep() []queue.Segment {
-	p := &s.prefetch
-	applied := s.replica.Applied()
+func (k *Keeper) prefetchedToKeep() []queue.Segment {
+	p := &k.prefetch
+	applied := k.replica.Applied()
 	// Some of the segments are newer than the snapshot. If they were deleted after the install, applying the Raft log
 	// would write them again. So they stay until the replica has caught up, if the disk has enough space. Ready is false
 	// until the replica has caught up for the first time since its start.
-	usefulForCatchUp := !s.replica.Ready() && s.replicas.Space().State == replication.SpaceFine
+	usefulForCatchUp := !k.replica.Ready() && k.replicas.Space().State == replication.SpaceFine
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,7 +181,7 @@ func (s *Slot) prefetchedToKeep() []queue.Segment {
 	// they survive a failed install. Otherwise a host with little disk space would copy them again and again.
 	neededForInstall := !p.installed && applied <= p.offeredIndex
 	isUseful := neededForInstall || usefulForCatchUp
-	if isUseful && node.Since(s.host.Clock, p.touchedAt) < prefetchKeep {
+	if isUseful && node.Since(k.host.Clock, p.touchedAt) < prefetchKeep {
 		return p.wanted
 	}
 	p.readyIndex = 0
@@ -190,9 +189,9 @@ func (s *Slot) prefetchedToKeep() []queue.Segment {
 	return nil
 }
 
-// markInstalled records that a snapshot has been installed. From now on the state itself refers to its segments.
-func (s *Slot) markInstalled() {
-	p := &s.prefetch
+// MarkInstalled records that a snapshot has been installed. From now on the state itself refers to its segments.
+func (k *Keeper) MarkInstalled() {
+	p := &k.prefetch
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readyIndex = 0
@@ -201,8 +200,8 @@ func (s *Slot) markInstalled() {
 
 // cannotInstallSnapshot reports whether this replica cannot install a snapshot, because no host has supplied some of
 // the snapshot's segments.
-func (s *Slot) cannotInstallSnapshot() bool {
-	s.prefetch.mu.Lock()
-	defer s.prefetch.mu.Unlock()
-	return errors.Is(s.prefetch.err, segmentstore.ErrMissing)
+func (k *Keeper) cannotInstallSnapshot() bool {
+	k.prefetch.mu.Lock()
+	defer k.prefetch.mu.Unlock()
+	return errors.Is(k.prefetch.err, segmentstore.ErrMissing)
 }
