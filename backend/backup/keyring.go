@@ -16,24 +16,28 @@ var ErrWrongPassphrase = errors.New("the passphrase is wrong, or the backup's " 
 
 // addKeyring puts the encrypted keyring into the manifest, if there is a passphrase. It must follow readCatalog, so
 // that the keyring has every key that the records need.
-//
-// A backup without it is better than none. But it counts as incomplete, so it displaces no good backup.
 func (t *taking) addKeyring(ctx context.Context) error {
-	if t.key == nil {
+	if t.key == nil { // no frontend has given the backup a key
 		return nil
 	}
 	known, err := t.knownBackups(ctx)
-	if err != nil || !known.Keyring.Passphrase.IsSet() {
+	if err != nil {
 		return err
 	}
+	passphrase := known.Keyring.Passphrase
+	if !passphrase.IsSet() {
+		return nil
+	}
+
 	var exported []byte
 	err = t.persist(ctx, stepTimeout, func(ctx context.Context) (err error) {
-		exported, err = t.ExportKeyring(ctx, known.Keyring.Passphrase, t.id, t.key)
+		exported, err = t.ExportKeyring(ctx, passphrase, t.id, t.key)
 		return err
 	})
 	if err != nil {
-		t.lacks = errors.Join(t.lacks, fmt.Errorf("the backup does not carry the keyring, so the passphrase cannot "+
-			"restore it: %w", err))
+		// A backup without the keyring is better than none. But it counts as incomplete, so it displaces no good backup.
+		missing := fmt.Errorf("the backup does not carry the keyring, so the passphrase cannot restore it: %w", err)
+		t.lacks = errors.Join(t.lacks, missing)
 		return nil
 	}
 	t.manifest.Keyring = string(exported)
@@ -42,39 +46,45 @@ func (t *taking) addKeyring(ctx context.Context) error {
 
 // CarriedKeyring is the encrypted keyring of a backup.
 type CarriedKeyring struct {
-	Backup   uint64
-	Exported string
+	Backup   uint64 // the backup's ID
+	Exported string // the ciphertext
 }
 
 // CarriedKeyrings returns the keyring of the backup in a place, or those of the dated backups below it. The newest
 // backup of each cluster comes first. It skips the backups that Search.Find reports as damaged or unreadable.
 func CarriedKeyrings(ctx context.Context, place Place) (all []CarriedKeyring, err error) {
-	stores := []Store{place}
-	if _, err := ReadManifest(ctx, place); errors.Is(err, errNoManifest) {
-		names, err := place.List(ctx)
+	backups, err := backupsIn(ctx, place)
+	if err != nil {
+		return nil, err
+	}
+	for _, store := range backups {
+		manifest, err := ReadManifest(ctx, store)
+		if isUnusable(err) || errors.Is(err, fs.ErrPermission) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range datedAmong(place, names) {
-			stores = append(stores, d)
-		}
-	}
-	for _, store := range stores {
-		switch m, err := ReadManifest(ctx, store); {
-		case isUnusable(err) || errors.Is(err, fs.ErrPermission):
-		case err != nil:
-			return nil, err
-		case m.Keyring != "":
-			all = append(all, CarriedKeyring{m.ID, m.Keyring})
+		if manifest.Keyring != "" {
+			all = append(all, CarriedKeyring{Backup: manifest.ID, Exported: manifest.Keyring})
 		}
 	}
 	return all, nil
 }
 
-// rewrap calls RestoreOptions.Rewrap.
-func (r *restoring) rewrap(ctx context.Context) error {
-	if r.choices.Rewrap == nil {
-		return nil
+// backupsIn returns the place itself if it has a manifest, even an unreadable one. Otherwise it adds the dated backups
+// below the place.
+func backupsIn(ctx context.Context, place Place) ([]Store, error) {
+	backups := []Store{place}
+	if _, err := ReadManifest(ctx, place); !errors.Is(err, errNoManifest) {
+		return backups, nil
 	}
-	return r.choices.Rewrap(ctx, r.backup.keys, r.backup.identities)
+	names, err := place.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, dated := range datedAmong(place, names) {
+		backups = append(backups, dated)
+	}
+	return backups, nil
 }

@@ -155,8 +155,10 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 		return err
 	}
 	r.backup.ahead = max(0, r.backup.Captured.Sub(r.Host.Clock.Now()))
-	if err := r.rewrap(ctx); err != nil {
-		return err
+	if r.choices.Rewrap != nil {
+		if err := r.choices.Rewrap(ctx, r.backup.keys, r.backup.identities); err != nil {
+			return err
+		}
 	}
 	if r.choices.TakeOver && !r.backup.Authentic && len(keys) > 0 {
 		return errors.New("the backup is not signed, so anyone who could write it may have added users or addresses. " +

@@ -10,21 +10,21 @@ import (
 // This file decides how much a partition may keep in memory, and when it may reload segments (batches of messages) from
 // disk. A partition may always keep what it may reload. Otherwise spills and reloads would undo each other.
 //
-// The rules get stricter as a queue exceeds its shares of the pools in limits.go. A header is a message without its
-// body.
+// The rules get stricter as a queue exceeds its shares of the pools in limits.go. A
+// header is a message without its body, and "a few segments" means fewSegments.
 //
-//	the queue is                        its partition keeps                and reloads
-//	within its share of WaitingBytes    everything                         two segments ahead, and for a search
-//	within its share for keeping        half of its WaitingBytes share     the same
-//	within its share for draining       a few segments                     only what consumers need now
-//	the same, but full on a peer        the headers of a few segments      the same
-//	above that                          the headers that consumers need    while these fit into the share
-//	without any share (host overdrawn)  the same                           in turns (Turns)
+//	the queue is                          its partition keeps               and reloads
+//	within its share of WaitingBytes      everything                        two segments ahead, and for a search
+//	within its share for keeping          half its share of WaitingBytes    two segments ahead, and for a search
+//	within its share for draining         a few segments                    what consumers need now
+//	  but above its share on a peer       the headers of a few segments     what consumers need now
+//	above its share for draining          the headers that consumers need   while these fit into the share
+//	without a share (host overdrawn)      the headers that consumers need   when it has a turn (Turns)
 //
-// A FIFO partition may have to search: if all message groups in memory are locked, it reloads more headers to find an
-// unlocked group. Its headers in memory are its window. Windows have their own pool, which does not shrink with the
-// free memory. Otherwise memory that cannot be spilled, such as the deduplication IDs of other queues, would stop all
-// searches.
+// The exception is a FIFO partition that searches. Its headers in memory are its window. If all message groups in the
+// window are locked, it reloads more headers to find an unlocked group. Windows have their own pool, which does not
+// shrink with the free memory. Otherwise memory that cannot be spilled, such as the deduplication IDs of other queues,
+// would stop all searches.
 
 // Partition is the current state of a partition. It may be newer than the plan.
 type Partition struct {
@@ -37,7 +37,7 @@ type Partition struct {
 	SegmentMessages int
 	// HasConsumers is true if the partition has had receives recently.
 	HasConsumers bool
-	// Locked is true if they find no unlocked message group in the window.
+	// Locked is true if receives find no unlocked message group in the window.
 	Locked bool
 	// Backlogged is true if the partition has segments, so that new messages go to disk too.
 	Backlogged bool
@@ -54,6 +54,66 @@ type Keep struct {
 	Bytes int64
 	// SearchNeedsMemory is true if the bodies must leave memory so that the window can have more headers.
 	SearchNeedsMemory bool
+}
+
+// Keep returns how much a partition may keep in memory. limited is false if it may keep everything.
+func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
+	id := part.ID.Queue
+	few := fewSegments * part.SegmentMessages
+	// If memory is short, a FIFO partition that searches keeps its window, and gives up its bodies instead.
+	onlyWindow := Keep{Messages: few, SearchNeedsMemory: true}
+
+	withinDrainShare := p.drain.share(id).Fits(0)
+	if !withinDrainShare {
+		if part.HasConsumers && p.searchedWithinShare(part) {
+			return onlyWindow, true
+		}
+		return Keep{}, true
+	}
+
+	switch {
+	case p.HasSpareMemory(id, part.SegmentMessages):
+		return p.keepWithSpareMemory(part)
+	case part.HasConsumers && part.Locked:
+		return onlyWindow, true
+	case p.fullOnPeer(id):
+		return Keep{Messages: few}, true
+	default:
+		return Keep{Messages: few, Bytes: min(fewBytes, p.keep.share(id).Max/2)}, true
+	}
+}
+
+// keepWithSpareMemory is Keep for a partition that only its share of WaitingBytes limits.
+func (p *Plan) keepWithSpareMemory(part Partition) (keep Keep, limited bool) {
+	share := max(p.waiting.perPartition(part.ID.Queue), waitingBytesMin)
+	if part.HasConsumers {
+		share = max(share, flowingBytesMin)
+	} else if part.Backlogged {
+		share = min(share, headBytesMax)
+	}
+	if part.Resident <= share {
+		return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false
+	}
+	// Spill down to half of the share, so that each round of spills moves many messages.
+	few := fewSegments * part.SegmentMessages
+	return Keep{Messages: max(few, int(share/2/queue.HeaderBytes)), Bytes: share / 2}, true
+}
+
+// searchedWithinShare reports whether a search has enlarged a partition's window, and the window is within its share of
+// the pool for windows.
+func (p *Plan) searchedWithinShare(part Partition) bool {
+	enlarged := part.Window > headersOf(2*part.SegmentMessages) // consumers keep two segments even without a search
+	// The last reload may have taken the window one segment above its share.
+	beforeLastReload := part.Window - headersOf(part.SegmentMessages)
+	return enlarged && beforeLastReload <= p.search.perPartition(part.ID.Queue)
+}
+
+// UnlimitedBytes returns an amount of resident memory up to which Keep limits no partition.
+func (p *Plan) UnlimitedBytes() int64 {
+	if p.Short() || p.PeerIsFull() {
+		return 0
+	}
+	return waitingBytesMin
 }
 
 // HasSpareMemory reports whether a queue may load the headers of the given number of messages before its consumers need
@@ -73,61 +133,6 @@ func (p *Plan) fullOnPeer(queueID uint64) bool {
 	return false
 }
 
-// Keep returns how much a partition may keep in memory. limited is false if it may keep everything.
-func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
-	id := part.ID.Queue
-	few := fewSegments * part.SegmentMessages
-	withinDrainShare := p.drain.share(id).Fits(0)
-	if withinDrainShare && p.HasSpareMemory(id, part.SegmentMessages) {
-		return p.keepWithSpareMemory(part)
-	}
-
-	// Memory is short. A FIFO partition that searches keeps its window, and gives up its bodies instead. Above the share
-	// for draining, it may do so only within its share of the pool for windows.
-	keepsWindow := (withinDrainShare && part.Locked) || (!withinDrainShare && p.searchedWithinShare(part))
-	switch {
-	case part.HasConsumers && keepsWindow:
-		return Keep{Messages: few, SearchNeedsMemory: true}, true
-	case withinDrainShare && p.fullOnPeer(id):
-		return Keep{Messages: few}, true
-	case withinDrainShare:
-		return Keep{Messages: few, Bytes: min(fewBytes, p.keep.share(id).Max/2)}, true
-	}
-	return Keep{}, true
-}
-
-// UnlimitedBytes returns an amount of resident memory up to which Keep limits no partition.
-func (p *Plan) UnlimitedBytes() int64 {
-	if p.Short() || p.PeerIsFull() {
-		return 0
-	}
-	return waitingBytesMin
-}
-
-// keepWithSpareMemory is Keep for a partition that only its share of WaitingBytes limits.
-func (p *Plan) keepWithSpareMemory(part Partition) (keep Keep, limited bool) {
-	share := max(p.waiting.perPartition(part.ID.Queue), waitingBytesMin)
-	if part.HasConsumers {
-		share = max(share, flowingBytesMin)
-	} else if part.Backlogged {
-		share = min(share, headBytesMax)
-	}
-	if part.Resident <= share {
-		return Keep{Messages: math.MaxInt32, Bytes: math.MaxInt64}, false
-	}
-	// Spill down to half of the share, so that each round of spills moves many messages.
-	few := fewSegments * part.SegmentMessages
-	return Keep{Messages: max(few, int(share/2/queue.HeaderBytes)), Bytes: share / 2}, true
-}
-
-// searchedWithinShare reports whether a search has enlarged a partition's window, and the window is within its share.
-func (p *Plan) searchedWithinShare(part Partition) bool {
-	enlarged := part.Window > headersOf(2*part.SegmentMessages) // consumers keep two segments even without a search
-	// The last reload may have taken the window one segment above its share.
-	beforeLastReload := part.Window - headersOf(part.SegmentMessages)
-	return enlarged && beforeLastReload <= p.search.perPartition(part.ID.Queue)
-}
-
 // ReloadAtOnce returns how many headers a partition of the queue may reload with one Raft entry. They take at most a
 // quarter of its share of WaitingBytes. segmentMessages is how many messages a segment may have.
 func (p *Plan) ReloadAtOnce(queueID uint64, segmentMessages int) int {
@@ -145,7 +150,8 @@ func (p *Plan) MaySearch(part Partition) bool {
 
 // mayWiden reports whether a partition's window is locked, and may grow within its share of the pool for windows.
 func (p *Plan) mayWiden(part Partition) bool {
-	return part.Locked && part.Window > 0 && part.Resident < p.search.perPartition(part.ID.Queue) && !p.Overdrawn()
+	isLocked := part.Locked && part.Window > 0
+	return isLocked && part.Resident < p.search.perPartition(part.ID.Queue) && !p.Overdrawn()
 }
 
 // MayInline reports whether a queue may load bodies from disk in order to compact their segments. That is allowed
@@ -159,18 +165,23 @@ func (p *Plan) MayInline(queueID uint64) bool { return p.add.share(queueID).Fits
 // not safe for concurrent use.
 type Turns map[queue.PartitionID]int64
 
-// MayReload reports whether a partition may reload another segment. If there are no shares, it may begin a turn for the
-// partition.
+// MayReload reports whether a partition may reload another segment. If it has no share, MayReload tries to begin a turn
+// for it.
 func (t Turns) MayReload(p *Plan, part Partition) bool {
 	share := p.drain.perPartition(part.ID.Queue)
-	if share > 0 {
-		delete(t, part.ID) // it needs no turn
-		queueIsBelowShare := p.drain.share(part.ID.Queue).Fits(1)
-		// A queue may exceed its share with memory that consumers cannot free, such as deduplication IDs. Its partition may
-		// then still reload while its resident messages alone are below the share.
-		return queueIsBelowShare || part.Resident < share || p.mayWiden(part)
+	if share <= 0 {
+		return t.take(part)
 	}
+	delete(t, part.ID) // it needs no turn
+	queueIsBelowShare := p.drain.share(part.ID.Queue).Fits(1)
+	// A queue may exceed its share with memory that consumers cannot free, such as deduplication IDs. Its partition may
+	// then still reload while its resident messages alone are below the share.
+	return queueIsBelowShare || part.Resident < share || p.mayWiden(part)
+}
 
+// take begins a turn for a partition that has none, unless all turns are taken. It reports whether the partition has a
+// turn in which it has reloaded less than turnBytes.
+func (t Turns) take(part Partition) bool {
 	if _, hasTurn := t[part.ID]; !hasTurn && len(t) < turnsMax {
 		t[part.ID] = part.Resident
 	}
