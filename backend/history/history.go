@@ -10,6 +10,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 
 	"chasqui/backend/queue"
@@ -300,19 +301,19 @@ type Pages [][]Event
 // came, its events are there once.
 func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 	var seqs []uint64 // usually one; a message may come back to a queue that it has left
-	p.each(partition, func(e *Event) {
+	for e := range p.eventsOf(partition) {
 		if e.message == message && e.seq != 0 && !slices.Contains(seqs, e.seq) {
 			seqs = append(seqs, e.seq)
 		}
-	})
+	}
 	var life []Event
-	p.each(partition, func(e *Event) {
+	for e := range p.eventsOf(partition) {
 		if e.Kind == Forgotten {
-			return
+			continue
 		}
 		purged := e.Kind == Purged && len(life) > 0 && !life[len(life)-1].Ends()
 		if !purged && e.message != message && !slices.Contains(seqs, e.seq) {
-			return
+			continue
 		}
 		repeated := slices.ContainsFunc(life, func(before Event) bool {
 			before.AtMs = e.AtMs
@@ -321,17 +322,17 @@ func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 		if !repeated && len(life) < EventsMax {
 			life = append(life, *e)
 		}
-	})
+	}
 	return life
 }
 
 // ArrivedMs returns when a partition has last migrated to this slot, or 0.
 func (p Pages) ArrivedMs(partition queue.PartitionID) (atMs int64) {
-	p.each(partition, func(e *Event) {
+	for e := range p.eventsOf(partition) {
 		if e.Kind == Forgotten {
 			atMs = e.AtMs
 		}
-	})
+	}
 	return atMs
 }
 
@@ -361,11 +362,11 @@ func (p Pages) Forwarded(partition queue.PartitionID, prefixes []queue.Forwarded
 	for _, prefix := range prefixes {
 		wanted[prefix] = true
 	}
-	p.each(partition, func(e *Event) {
+	for e := range p.eventsOf(partition) {
 		if wanted[queue.ForwardedPrefix(e.message[:])] && len(ids) < ForwardedMax && !slices.Contains(ids, e.message) {
 			ids = append(ids, e.message)
 		}
-	})
+	}
 	return ids
 }
 
@@ -374,11 +375,15 @@ func (e *Event) Ends() bool {
 	return slices.Contains([]Kind{Deleted, DeadLettered, Moved, Purged, ReplayStarted}, e.Kind)
 }
 
-func (p Pages) each(partition queue.PartitionID, f func(e *Event)) {
-	for _, page := range p {
-		for i := range page {
-			if e := &page[i]; e.queue == partition.Queue && e.partition == partition.Partition {
-				f(e)
+// eventsOf yields the events of a partition, in order.
+func (p Pages) eventsOf(partition queue.PartitionID) iter.Seq[*Event] {
+	return func(yield func(*Event) bool) {
+		for _, page := range p {
+			for i := range page {
+				e := &page[i]
+				if e.queue == partition.Queue && e.partition == partition.Partition && !yield(e) {
+					return
+				}
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package leaderless
 
 import (
+	"iter"
 	"maps"
 
 	"chasqui/node/wal"
@@ -41,14 +42,10 @@ func salvage(logs []*wal.Group) (*machine, error) {
 	for grown := true; grown; {
 		before := maps.Clone(m.seen)
 		for _, log := range logs {
-			err := eachEntry(log, func(entry *wal.Entry) error {
-				if entry.Kind != entryOperations {
-					return nil
+			for entry := range readableEntries(log, entryOperations) {
+				if err := m.replay(entry.Data); err != nil {
+					return m, err
 				}
-				return m.replay(entry.Data)
-			})
-			if err != nil {
-				return m, err
 			}
 		}
 		grown = !maps.Equal(before, m.seen)
@@ -56,48 +53,42 @@ func salvage(logs []*wal.Group) (*machine, error) {
 	return m, nil
 }
 
-// eachEntry calls visit with the entries of a log that are not lost.
-func eachEntry(log *wal.Group, visit func(*wal.Entry) error) error {
-	first, last := log.FirstIndex(), log.LastIndex()
-	for i := first; i <= last && first > 0; i++ {
-		entry, err := log.Get(i)
-		if err != nil {
-			continue
-		}
-		if err := visit(&entry); err != nil {
-			return err
+// readableEntries yields the entries of one kind in a log, except those that are lost.
+func readableEntries(log *wal.Group, kind uint8) iter.Seq[wal.Entry] {
+	return func(yield func(wal.Entry) bool) {
+		first, last := log.FirstIndex(), log.LastIndex()
+		for i := first; i <= last && first > 0; i++ {
+			entry, err := log.Get(i)
+			if err == nil && entry.Kind == kind && !yield(entry) {
+				return
+			}
 		}
 	}
-	return nil
 }
 
 // latestWhole returns the latest complete snapshot in a log, or nil if there is none.
 func latestWhole(log *wal.Group) (latest *machine, err error) {
 	var reading *machine
 	next := uint64(0)
-	err = eachEntry(log, func(entry *wal.Entry) error {
-		if entry.Kind != entryPart {
-			return nil
-		}
+	for entry := range readableEntries(log, entryPart) {
 		p, err := decodeEntry(entry.Data)
 		if err != nil {
-			return err
+			return latest, err
 		}
 		if p.number == 0 {
 			reading, next = newMachine(), 0
 		}
 		if reading == nil || p.number != next {
 			reading = nil // a part is lost
-			return nil
+			continue
 		}
 		next++
 		if err := reading.load(p.data); err != nil {
-			return err
+			return latest, err
 		}
 		if p.last {
 			latest, reading = reading, nil
 		}
-		return nil
-	})
-	return latest, err
+	}
+	return latest, nil
 }

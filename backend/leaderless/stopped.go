@@ -48,10 +48,7 @@ func ReadStopped(logs []*wal.Group) (*Stopped, error) {
 func (m *machine) applyAfterGaps(logs []*wal.Group) (failed error) {
 	later := map[Dot][]byte{}
 	for _, log := range logs {
-		failed = errors.Join(failed, eachEntry(log, func(entry *wal.Entry) error {
-			if entry.Kind != entryOperations {
-				return nil
-			}
+		for entry := range readableEntries(log, entryOperations) {
 			r := msgpack.NewReader(entry.Data)
 			for r.Len() > 0 && r.Err() == nil {
 				at, data := Dot(r.Uint64()), r.Bytes(operationBytesMax)
@@ -59,8 +56,11 @@ func (m *machine) applyAfterGaps(logs []*wal.Group) (failed error) {
 					later[at] = data
 				}
 			}
-			return r.Finish()
-		}))
+			if err := r.Finish(); err != nil {
+				failed = errors.Join(failed, err)
+				break
+			}
+		}
 	}
 	for _, at := range slices.Sorted(maps.Keys(later)) {
 		o, err := decode(later[at])
