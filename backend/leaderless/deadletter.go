@@ -92,7 +92,7 @@ func (m *Member) setAside(id uint64, messages []message, now time.Time) {
 		if !known {
 			m.moves.aside[stored.dot] = asideMessage{queue: id, dot: stored.dot, begun: begun, redrive: redrive}
 			forTarget++
-			signal(m.moving)
+			m.moving.Notify()
 		}
 	}
 }

@@ -166,7 +166,7 @@ func (m *Member) merged(before vector) {
 		}
 	}
 	m.disk.snapshot, m.disk.due = nil, true
-	signal(m.store)
+	m.store.Notify()
 }
 
 // rewrite schedules a snapshot if pinned is true, which means that this log keeps the journal from reusing space.
@@ -175,7 +175,7 @@ func (m *Member) rewrite(now time.Time, pinned bool) {
 		m.disk.due, m.disk.rewrite = true, now.Add(
 			expiryInterval+time.Duration(m.machine.bytes/rewriteRate)*time.Second,
 		)
-		signal(m.store)
+		m.store.Notify()
 	}
 }
 
@@ -317,7 +317,7 @@ func (m *Member) note(operations []encoded, snapshot *snapshot, last bool, entri
 		origin := m.machine.origins[b].host
 		if p := m.peers[origin]; p != nil {
 			p.tell = true
-			signal(p.more)
+			p.more.Notify()
 		}
 		tellAll = tellAll || origin == restored
 	}
@@ -329,7 +329,7 @@ func (m *Member) note(operations []encoded, snapshot *snapshot, last bool, entri
 	if whole || tellAll {
 		for _, p := range m.peers {
 			p.tell = true
-			signal(p.more)
+			p.more.Notify()
 		}
 	}
 	m.settle(m.host.Clock.Now())

@@ -78,7 +78,7 @@ func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 		}
 		p.stored.raise(said.stored)
 		p.seen.raise(said.rows[said.from].seen)
-		signal(p.more)
+		p.more.Notify()
 		// With two other clocks the host can tell whether its own is wrong. If some hosts are down, tick begins the boot
 		// after a short wait.
 		if m.boot == 0 && (len(m.roster.members) < 3 || len(m.roster.clocks(now)) >= 3) {
@@ -103,7 +103,7 @@ func (m *Member) relay(now time.Time) {
 			case known.since.IsZero() || known.number != p.seen[b]:
 				p.behind[b] = lag{p.seen[b], now}
 			case now.Sub(known.since) >= relayAfter:
-				signal(p.more)
+				p.more.Notify()
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func (m *Member) ship(ctx context.Context, p *peer) {
 					return
 				}
 				m.host.Log.Debug("cannot replicate to a host of a leaderless queue", "host", p.name, "error", err)
-				signal(p.more)
+				p.more.Notify()
 				_ = node.Wait(ctx, m.host.Clock, shipPause)
 				break
 			}

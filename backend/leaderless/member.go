@@ -13,6 +13,7 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/node"
 	"chasqui/node/replication"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -48,8 +49,8 @@ type Member struct {
 	wallLead func() time.Duration
 	tasks    *node.Tasks
 	booted   chan struct{} // closed when boot is set
-	store    chan struct{} // capacity 1: wakes the journal writer
-	moving   chan struct{} // capacity 1: wakes the mover of dead letters
+	store    wakeup.Signal // wakes the journal writer
+	moving   wakeup.Signal // wakes the mover of dead letters
 	used     atomic.Int64  // what Bytes returns
 	source   *budget.Source
 
@@ -79,7 +80,7 @@ type peer struct {
 	name         string
 	boot         Boot
 	seen, stored vector
-	more         chan struct{} // capacity 1: there may be something to ship
+	more         wakeup.Signal // there may be something to ship
 	tell         bool          // it must be told that more operations are on this host's disk
 	behind       map[Boot]lag
 	state        vector // of the snapshot that it is being sent, nil if none
@@ -105,7 +106,7 @@ func Start(host node.Host, config Config) (*Member, error) {
 	host.Clock = clock
 	m := &Member{
 		Config: config, host: host, wallLead: clock.wallLead, tasks: host.Tasks.Group(), booted: make(chan struct{}),
-		store: make(chan struct{}, 1), moving: make(chan struct{}, 1),
+		store: wakeup.New(), moving: wakeup.New(),
 		machine: newMachine(), roster: newRoster(config.Self, host.Clock.Now()), peers: map[string]*peer{},
 		polls:   map[uint64][]*poll{},
 		moves:   newMoves(),
@@ -140,12 +141,12 @@ func (m *Member) SetMembers(hosts []string) {
 	}
 	m.roster.setMembers(hosts)
 	maps.DeleteFunc(m.peers, func(name string, p *peer) bool {
-		signal(p.more) // its task ends
+		p.more.Notify() // its task ends
 		return !slices.Contains(hosts, name)
 	})
 	for _, name := range hosts {
 		if name != m.Self && m.peers[name] == nil {
-			p := &peer{name: name, seen: vector{}, stored: vector{}, more: make(chan struct{}, 1), behind: map[Boot]lag{}}
+			p := &peer{name: name, seen: vector{}, stored: vector{}, more: wakeup.New(), behind: map[Boot]lag{}}
 			m.peers[name] = p
 			m.tasks.Go("ship to "+name, func(ctx context.Context) { m.ship(ctx, p) })
 		}
@@ -170,20 +171,13 @@ func (m *Member) do(o *operation) Dot {
 func (m *Member) apply(b Boot, o *operation, data []byte) Dot {
 	at := m.machine.apply(b, o, data)
 	m.disk.unstored, m.disk.waiting = append(m.disk.unstored, encoded{at, data}), m.disk.waiting+int64(len(data))
-	signal(m.store)
+	m.store.Notify()
 	if m.accepts(b) {
 		for _, p := range m.peers {
-			signal(p.more)
+			p.more.Notify()
 		}
 	}
 	return at
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // watch calls tick periodically until ctx ends.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/wakeup"
 )
 
 // crowd is a random history of hosts that hand out messages, all of which are everywhere from the beginning: with cuts,
@@ -305,7 +307,7 @@ func TestAHostThatEndsAgainAndAgainBeginsFewBoots(t *testing.T) {
 		now := time.Now()
 		m := &Member{Config: Config{Self: "a"}, host: newHost(t), roster: newRoster("a", now), machine: newMachine(),
 			wallLead: func() time.Duration { return 0 },
-			booted:   make(chan struct{}), store: make(chan struct{}, 1)}
+			booted:   make(chan struct{}), store: wakeup.New()}
 		for i := range bootsMax {
 			m.machine.apply(Boot(i+1), &operation{kind: kindBegin, host: "a",
 				beganMs: now.Add(-time.Duration(i) * time.Second).UnixMilli()}, nil)
