@@ -223,9 +223,13 @@ func (t *appliedText) fetch(fetch *queue.Fetch) {
 // settingsFields returns the names and values of a queue's settings. The fields for a message log, for the placement of
 // partitions and for flow control are included only if they are set.
 func settingsFields(s *queue.Settings) []any {
+	delayMs := s.DelayMs
+	if s.HasSource { // new messages wait for the older ones of the source
+		delayMs = queue.SourceWaitMs
+	}
 	fields := []any{
 		"version", s.Version, "fifo", s.FIFO, "retentionMs", s.RetentionMs, "dedupPerGroup", s.DedupPerGroup,
-		"delivery", s.Delivery, "maxReceives", s.Redrive.MaxReceives, "delayMs", s.EncodedDelayMs(),
+		"delivery", s.Delivery, "maxReceives", s.Redrive.MaxReceives, "delayMs", delayMs,
 	}
 	if s.DedupScopeFromMs != 0 {
 		fields = append(fields, "scope", "changed", "scopeFromMs", s.DedupScopeFromMs)

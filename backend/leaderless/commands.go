@@ -400,13 +400,12 @@ func (m *Member) handOut(q *contents, stored message, c *queue.Command, now time
 
 // delivery returns the message as its latest receiver gets it.
 func (m *message) delivery() queue.Message {
-	s := m.send
-	return queue.Message{
-		MessageID: s.MessageID, Seq: uint64(m.dot), Receive: m.receives, Body: s.Body, Attributes: s.Attributes,
-		SystemAttributes: s.SystemAttributes, SenderID: s.SenderID, Group: s.Group, DedupID: s.DedupID, DataKey: s.DataKey,
-		SentMs: m.sentMs, FirstReceiveMs: m.firstReceiveMs, SizeBytes: int(sizeInSQS(s)),
-		ExpandedBytes: s.ExpandedBytes(),
-	}
+	delivered := m.send.ToMessage()
+	delivered.Seq = uint64(m.dot)
+	delivered.Receive = m.receives
+	delivered.SentMs = m.sentMs
+	delivered.FirstReceiveMs = m.firstReceiveMs
+	return delivered
 }
 
 // remove deletes messages, which any host can do. The host that delivers a message must apply the delete before the

@@ -43,14 +43,6 @@ func counts(c *queue.Counters) [5]*uint64 {
 	return [...]*uint64{&c.Sent, &c.SentBytes, &c.Received, &c.ReceivedBytes, &c.Deleted}
 }
 
-// sizeInSQS returns the size of a message as SQS counts it.
-func sizeInSQS(s *queue.Send) uint64 {
-	if s.SizeBytes != 0 {
-		return uint64(s.SizeBytes)
-	}
-	return uint64(len(s.Body) + len(s.Attributes))
-}
-
 // place is a message's key in an index by time.
 type place struct {
 	ms  int64

@@ -78,7 +78,8 @@ func (m *machine) apply(b Boot, o *operation, data []byte) Dot {
 		m.queue(o.queue).learn(&o.settings)
 	case kindSend:
 		q := m.queue(o.queue)
-		q.counters.Sent, q.counters.SentBytes = q.counters.Sent+1, q.counters.SentBytes+sizeInSQS(o.message.send)
+		q.counters.Sent++
+		q.counters.SentBytes += uint64(o.message.send.ReportedSize())
 		q.lastMs = max(q.lastMs, o.message.sentMs)
 		known := m.early[at]
 		if !known.removed && !q.purged.covers(at) && !q.settings.dropped {
@@ -91,8 +92,8 @@ func (m *machine) apply(b Boot, o *operation, data []byte) Dot {
 		q.lastMs = max(q.lastMs, o.hold.lastReceiveMs)
 		if stored, ok := q.get(o.target); ok {
 			if o.hold.changes == 0 {
-				q.counters.Received, q.counters.ReceivedBytes = q.counters.Received+1, q.counters.ReceivedBytes+
-					sizeInSQS(stored.send)
+				q.counters.Received++
+				q.counters.ReceivedBytes += uint64(stored.send.ReportedSize())
 			}
 			q.change(stored, stored.join(o.hold))
 		} else if !m.seen.covers(o.target) {

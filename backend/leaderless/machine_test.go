@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
+	"chasqui/node/nodetest/filled"
 )
 
 const testQueue = 7
@@ -341,4 +342,22 @@ func TestAShorterRetentionRemovesManyAtOnce(t *testing.T) {
 	require.Equal(t, queue.Stats{Visible: 5, OldestSentMs: 3*expiredMax - 5, Missed: 3*expiredMax - 5}, q.stats())
 	require.Equal(t, q.bytes, m.bytes)
 	require.Equal(t, int64(5*messageBytes), m.bytes)
+}
+
+func TestNoFieldOfAMessageIsLost(t *testing.T) {
+	want := filled.Value[queue.Content](1)
+	sent := operation{kind: kindSend, queue: testQueue}
+	sent.message.send = &queue.Send{Content: want}
+	received, err := decode(sent.encode())
+	require.NoError(t, err)
+	m := newMachine()
+	received.message.dot = dotOf(1, 1)
+	m.queue(testQueue).add(received.message)
+
+	part, _ := m.snapshot().next(partBytes)
+	restored := newMachine()
+	require.NoError(t, restored.load(part))
+	stored, ok := restored.queue(testQueue).get(dotOf(1, 1))
+	require.True(t, ok)
+	require.Equal(t, want, stored.delivery().Content)
 }

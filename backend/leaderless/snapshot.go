@@ -155,7 +155,7 @@ func (m *machine) load(part []byte) error {
 				r.Fail("a message of no queue")
 			}
 			if r.Err() == nil {
-				own(stored.send)
+				stored.send.Detach()
 				q.add(stored)
 			}
 		}
@@ -164,10 +164,4 @@ func (m *machine) load(part []byte) error {
 		return fmt.Errorf("decoding a snapshot: %w", err)
 	}
 	return nil
-}
-
-// own copies the bytes of a message, so that it does not keep the snapshot part in memory.
-func own(s *queue.Send) {
-	s.Body, s.Attributes, s.SystemAttributes = slices.Clone(s.Body), slices.Clone(s.Attributes),
-		slices.Clone(s.SystemAttributes)
 }

@@ -229,8 +229,7 @@ func (c *Client) do(
 // checkUnchanged returns ErrChanged if a send or a receive was built for attributes that differ in the newer record.
 // For example, a message may now be too large, or a receive may now have to wait.
 func checkUnchanged(command *queue.Command, record, newer *catalog.Queue) error {
-	usesAttributes := command.Kind == queue.KindSend || command.Kind == queue.KindReceive
-	if usesAttributes && newer.Attributes != record.Attributes {
+	if command.Kind.Has(queue.UsesAttributes) && newer.Attributes != record.Attributes {
 		return ErrChanged
 	}
 	return nil

@@ -60,7 +60,7 @@ func (p *partition) replayAttempt(r *Receive, filter *ReceiveFilter) *Result {
 	}
 
 	for i := range messages {
-		if dataKey := messages[i].content.dataKey; !filter.hasKey(dataKey) {
+		if dataKey := messages[i].content.DataKey; !filter.hasKey(dataKey) {
 			filter.recordMissingKey(dataKey)
 		}
 	}

@@ -210,7 +210,7 @@ func (p *partitionState) readSpilled(scratch *partition, part *CapturedPart, fro
 		list.pastSettings.applyDelays(m)
 		// At older protocol levels, the list remembers no changes, so the queue's current delay is applied instead. That
 		// delay does not apply while the queue imports from another system, nor to messages from a message log.
-		hasQueueDelay := p.settings.FIFO && !p.settings.HasSource && m.content.fromLog == nil
+		hasQueueDelay := p.settings.FIFO && !p.settings.HasSource && m.content.fromLog() == nil
 		if hasQueueDelay && scratch.old.noPastSettings {
 			m.visibleAtMs = m.sentMs + p.settings.DelayMs
 		}

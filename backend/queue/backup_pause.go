@@ -83,22 +83,29 @@ func (s *State) MovesPaused() bool { return s.movePause.backup != 0 }
 
 // blockedByBackup reports whether command c must be rejected because moves are paused.
 func (s *State) blockedByBackup(c *Command) bool {
-	if !s.MovesPaused() {
+	if !s.MovesPaused() || c.Kind.Has(ignoresBackups) {
 		return false
 	}
-	switch c.Kind {
-	case KindReceive, KindDelete: // paused only on the internal queues of SNS subscriptions and topics
-		p := s.partitions[c.Partition]
-		return s.movePause.all && p != nil && p.settings.BelongsToTopic
-	case KindMigrate:
-		return s.movePause.all && (c.Migrate.Step == Freeze || c.Migrate.Step == Discard)
-	case KindImport:
-		// A partition may migrate back to this slot while its old copy is still here. The new migration has a higher number,
-		// and its first import would remove the old copy, like a Discard.
-		migrating := s.migrants[c.Partition]
-		return s.movePause.all && migrating != nil && migrating.migration < c.Import.Migration
-	}
-	return c.Kind == KindTransfer || c.Kind == KindFinishMoves
+	pausedIf := kinds[c.Kind].pausedIf
+	return pausedIf == nil || (s.movePause.all && pausedIf(s, c))
+}
+
+// addressesTopic reports whether c is for the internal queue of an SNS subscription or topic.
+func (s *State) addressesTopic(c *Command) bool {
+	p := s.partitions[c.Partition]
+	return p != nil && p.settings.BelongsToTopic
+}
+
+// freezesOrDiscards reports whether a KindMigrate changes which copy of a partition a backup would capture.
+func (*State) freezesOrDiscards(c *Command) bool {
+	return c.Migrate.Step == Freeze || c.Migrate.Step == Discard
+}
+
+// replacesOldCopy is for KindImport. A partition may migrate back to this slot while its old copy is still here. The
+// new migration has a higher number, and its first import would remove the old copy, like a Discard.
+func (s *State) replacesOldCopy(c *Command) bool {
+	migrating := s.migrants[c.Partition]
+	return migrating != nil && migrating.migration < c.Import.Migration
 }
 
 // ForwardedPrefix is the deterministic prefix of a forwarded message's ID. The rest of the ID is random.

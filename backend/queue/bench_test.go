@@ -231,7 +231,7 @@ func (s *bench) receiveDelete(decode bool) int {
 func BenchmarkSegment(b *testing.B) {
 	for _, size := range []int{20, 1 << 10} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
-			m := message{content: &content{body: make([]byte, size)}}
+			m := message{content: &storedContent{body: make([]byte, size)}}
 			b.ReportAllocs()
 			for b.Loop() {
 				var r segment

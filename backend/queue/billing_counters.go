@@ -99,14 +99,14 @@ func (p *partition) updateCounters(c *Command, result *Result, messagesBefore in
 			default:
 				n.Sent++
 			}
-			n.SentBytes += uint64(c.Sends[i].reportedSize())
+			n.SentBytes += uint64(c.Sends[i].ReportedSize())
 		}
 		n.SendRequests = BilledRequests(n.SentBytes)
 	case KindFetch: // messages imported from another system count as sent, but no request is billed
 		for i := range c.Fetch.Messages {
 			if !result.Sent[i].Duplicate {
 				n.Sent++
-				n.SentBytes += uint64(c.Fetch.Messages[i].reportedSize())
+				n.SentBytes += uint64(c.Fetch.Messages[i].ReportedSize())
 			}
 		}
 	case KindReceive:

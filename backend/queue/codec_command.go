@@ -9,27 +9,7 @@ import (
 
 // This file encodes and decodes commands, in msgpack. The same bytes travel from the frontend to the leader, and are
 // stored in the Raft log. Sends, receives, deletes and visibility changes are coded by hand here, for speed. The other
-// payloads are in codec_payload.go.
-//
-// The format grows by appending optional values to an array, and writes them only if they are needed. So older releases
-// can still read commands that use no new feature. A decoder sees from the array's length which values are present.
-// New fields of Command itself are tagged (codec_tagged.go).
-
-// The versions of the command format. A decoder rejects versions that it does not know, because the journal may hold
-// entries that a later release wrote.
-//
-//	version 2   added delivery guarantees and soft deletion
-//	version 3   looks the same, but changed the effect of some commands (Command.Legacy)
-//	version 4   added data keys
-//	version 5   added payers, names in settings, and sizes of messages
-//
-// Commands count for billing only from version 5 on. So Command.Uncounted is encoded by writing version 4.
-const (
-	commandVersion            = 5 // the current version
-	countedCommandVersion     = 5 // the first version whose commands count for billing
-	stableOrderCommandVersion = 3 // the first version whose commands are not Legacy
-	oldestCommandVersion      = 1
-)
+// payloads are in codec_payload.go, and codec_forms.go decides which optional values a record has.
 
 // Encode returns the encoded command. The caller owns the bytes. They are an optional request ID, the version, and an
 // array. Below, values after "|" are optional:
@@ -40,7 +20,7 @@ const (
 //
 //	KindConfigure     the settings; see codec_settings.go
 //	KindSend          [message, ...]; see Send.EncodeTo
-//	KindReceive       [max, visibility ms, attempt id | [data key, ...] | NoRedrive | claim]
+//	KindReceive       [max, visibility ms, attempt id | [data key, ...] | NoRedrive | claim | tagged fields]
 //	KindDelete        [[seq, receive], ...]
 //	KindVisibility    [[seq, receive, visibility ms | true for Failed], ...]
 //	KindDrop          nil, or [settings, keep ms]
@@ -75,25 +55,9 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 	if c.Request != (RequestID{}) {
 		w.Bytes(c.Request[:])
 	}
-	if c.Uncounted {
-		w.Uint64(countedCommandVersion - 1) // the last version whose commands are not counted
-	} else {
-		w.Uint64(commandVersion)
-	}
-	withTags := commandTags.AnySet(c) // each optional value needs those before it
-	withActor := c.Actor != Actor{} || withTags
-	withPayer := c.Payer != "" || withActor
-	values := commandValues
-	if withPayer {
-		values++
-	}
-	if withActor {
-		values++
-	}
-	if withTags {
-		values++
-	}
-	w.ArrayLen(values)
+	c.encodeVersion(w)
+	form := c.form()
+	w.ArrayLen(form.values)
 	w.Uint64(c.Session)
 	w.Uint64(c.Seq)
 	w.Uint64(c.LowWater)
@@ -102,15 +66,15 @@ func (c *Command) EncodeTo(w *msgpack.Writer) {
 	w.Uint64(c.SettingsVersion)
 	w.Uint64(uint64(c.Kind))
 	c.encodePayload(w)
-	if withPayer {
+	if form.has(withPayer) {
 		w.String(c.Payer)
 	}
-	if withActor {
+	if form.has(withActor) {
 		w.ArrayLen(2)
 		w.String(c.Actor.Name)
 		w.String(c.Actor.Failure)
 	}
-	if withTags {
+	if form.has(withTags) {
 		w.Tagged(commandTags, c)
 	}
 }
@@ -147,48 +111,52 @@ func (c *Command) encodePayload(w *msgpack.Writer) {
 	}
 }
 
+// changeValues is the number of values that a visibility change always has.
+const changeValues = 3
+
 func (r *Receive) encode(w *msgpack.Writer) {
-	withNoRedrive := r.NoRedrive || r.Claim != nil // each optional value needs those before it
-	withKeys := len(r.Keys) > 0 || withNoRedrive
-	values := receiveValues
-	if withKeys {
-		values++
-	}
-	if withNoRedrive {
-		values++
-	}
-	if r.Claim != nil {
-		values++
-	}
-	w.ArrayLen(values)
+	form := r.form()
+	w.ArrayLen(form.values)
 	w.Int64(int64(r.Max))
 	w.Int64(r.VisibilityMs)
 	w.String(r.AttemptID)
-	if withKeys {
+	if form.has(withKeys) {
 		// The decoder rejects an empty list. If r.Keys is empty, Filter returns key 0, which stands for unencrypted
 		// messages.
 		encodeKeys(w, r.Filter().keys)
 	}
-	if withNoRedrive {
+	if form.has(withNoRedrive) {
 		w.Bool(r.NoRedrive)
 	}
 	if r.Claim != nil {
 		w.Value(r.Claim)
+	} else if form.has(withClaim) {
+		w.Nil()
+	}
+	if form.has(withTags) {
+		w.Tagged(receiveTags, r)
 	}
 }
 
-// The number of values that a command, a receive, a visibility change and a send always have. encryptedValues is the
-// size of a send's optional section for encryption.
-const (
-	commandValues   = 8
-	receiveValues   = 3
-	changeValues    = 3
-	sendValues      = 8
-	encryptedValues = 2
-)
-
-// commandValuesMax includes the optional values: the payer, the actor and the tagged fields.
-const commandValuesMax = commandValues + 3
+func decodeReceive(r *msgpack.Reader) *Receive {
+	form := receiveForms.read(r, "receive")
+	receive := &Receive{Max: int(r.UintMax(BatchMax)), VisibilityMs: r.Int64(), AttemptID: r.String(NameBytesMax)}
+	if form.has(withKeys) {
+		receive.Keys = decodeKeys(r)
+	}
+	if form.has(withNoRedrive) {
+		receive.NoRedrive = r.Bool()
+	}
+	if form.has(withClaim) && !r.Nil() {
+		receive.Claim = &Claim{}
+		r.Value(receive.Claim)
+	}
+	if form.has(withTags) {
+		r.Tagged(receiveTags, receive)
+	}
+	form.expect(r, "receive", receive.form())
+	return receive
+}
 
 func encodeKeys(w *msgpack.Writer, keys []uint64) {
 	w.ArrayLen(len(keys))
@@ -208,54 +176,78 @@ func decodeKeys(r *msgpack.Reader) []uint64 {
 	return keys
 }
 
-// decodeTrue reads a value that is written only if it is true.
-func decodeTrue(r *msgpack.Reader) bool {
-	if !r.Bool() {
-		r.Fail("false where only true is written")
-	}
-	return true
-}
-
-// EncodeTo writes the message as in a KindSend. It is an array with these values:
+// EncodeTo writes the message as in a KindSend. Values after "|" are optional:
 //
-//	always         message id, body, attributes, system attributes, sender id, group, dedup id, delay ms
-//	if encrypted   data key, plaintext dedup id
-//	with a size    size, with compressedBit
-//	if recurring   data key, plaintext dedup id and size, even if they are zero, and then the schedule
+//	[message id, body, attributes, system attributes, sender id, group, dedup id, delay ms
+//	| data key, plaintext dedup id | size, with compressedBit | schedule | tagged fields]
 func (s *Send) EncodeTo(w *msgpack.Writer) {
-	scheduled := s.Schedule != ""
-	withKey := s.DataKey != 0 || scheduled
-	withSize := s.SizeBytes != 0 || scheduled
-	values := sendValues
-	if withKey {
-		values += encryptedValues
-	}
-	if withSize {
-		values++
-	}
-	if scheduled {
-		values++
-	}
-
-	w.ArrayLen(values)
+	form := s.form()
+	w.ArrayLen(form.values)
 	w.Bytes(s.MessageID[:])
-	w.Bytes(s.Body)
-	w.Bytes(s.Attributes)
-	w.Bytes(s.SystemAttributes)
-	w.String(s.SenderID)
-	w.String(s.Group)
-	w.String(s.DedupID)
+	s.encodeBody(w)
+	s.encodeNames(w)
 	w.Int64(s.DelayMs)
-	if withKey {
+	if form.has(withKey) {
 		w.Uint64(s.DataKey)
 		w.String(s.PlaintextDedupID)
 	}
-	if withSize {
-		w.Uint64(encodeSize(s.SizeBytes, s.Compressed))
+	if form.has(withSize) {
+		s.encodeSize(w)
 	}
-	if scheduled {
+	if form.has(withSchedule) {
 		w.String(s.Schedule)
 	}
+	if form.has(withTags) {
+		w.Tagged(sendTags, s)
+	}
+}
+
+// DecodeFrom reads what EncodeTo wrote. Bodies and attributes share memory with what r reads.
+func (s *Send) DecodeFrom(r *msgpack.Reader) {
+	*s = Send{SenderID: s.SenderID} // a Decoder reuses s, and decodeNames reuses the sender's string
+	form := sendForms.read(r, "send")
+	r.BytesInto(s.MessageID[:])
+	s.decodeBody(r)
+	s.decodeNames(r)
+	s.DelayMs = r.Int64()
+	if form.has(withKey) {
+		s.DataKey = r.Uint64()
+		s.PlaintextDedupID = r.String(NameBytesMax)
+	}
+	if form.has(withSize) {
+		s.decodeSize(r)
+	}
+	if form.has(withSchedule) {
+		s.Schedule = r.String(NameBytesMax)
+	}
+	if form.has(withTags) {
+		r.Tagged(sendTags, s)
+	}
+	form.expect(r, "send", s.form())
+}
+
+func (c *Content) encodeBody(w *msgpack.Writer) {
+	w.Bytes(c.Body)
+	w.Bytes(c.Attributes)
+	w.Bytes(c.SystemAttributes)
+}
+
+func (c *Content) decodeBody(r *msgpack.Reader) {
+	c.Body = r.Bytes(BodyBytesMax)
+	c.Attributes = r.Bytes(AttributesBytesMax)
+	c.SystemAttributes = r.Bytes(SystemAttributesBytesMax)
+}
+
+func (h *Header) encodeNames(w *msgpack.Writer) {
+	w.String(h.SenderID)
+	w.String(h.Group)
+	w.String(h.DedupID)
+}
+
+func (h *Header) decodeNames(r *msgpack.Reader) {
+	h.SenderID = r.StringLike(h.SenderID, NameBytesMax) // allocates nothing if the sender is the same as before
+	h.Group = r.String(NameBytesMax)
+	h.DedupID = r.String(NameBytesMax)
 }
 
 // encode writes the two values of a handle, without an array around them.
@@ -281,7 +273,7 @@ func KindOf(b []byte) Kind {
 	r := msgpack.NewReader(b)
 	decodeRequest(&r)
 	r.Uint64() // version
-	r.ArrayLen(commandValuesMax)
+	r.ArrayLen(commandForms.valuesMax())
 	for range 4 { // session, seq, low water, queue
 		r.Uint64()
 	}
@@ -320,49 +312,32 @@ type Decoder struct {
 // Decode is like DecodeCommand, but its result is valid only until the next call.
 func (d *Decoder) Decode(b []byte) (*Command, error) {
 	r := msgpack.NewReader(b)
-	request := decodeRequest(&r)
-	version := r.Uint64()
-	if version < oldestCommandVersion || version > commandVersion {
-		r.Fail("command of version %d, this program reads versions %d to %d", version, oldestCommandVersion, commandVersion)
-	}
-	values := r.ArrayLen(commandValuesMax)
-	if values < commandValues {
-		r.Fail("command with %d values", values)
-	}
 	c := &d.command
-	*c = Command{
-		Request: request, Session: r.Uint64(), Seq: r.Uint64(), LowWater: r.Uint64(),
-		Partition:       PartitionID{Queue: r.Uint64(), Partition: r.Uint16()},
-		SettingsVersion: r.Uint64(), Kind: Kind(r.Uint8()), Legacy: version < stableOrderCommandVersion,
-		Uncounted: version < countedCommandVersion,
-	}
+	*c = Command{Request: decodeRequest(&r)}
+	c.decodeVersion(&r)
+	form := commandForms.read(&r, "command")
+	c.Session = r.Uint64()
+	c.Seq = r.Uint64()
+	c.LowWater = r.Uint64()
+	c.Partition = decodePartitionID(&r)
+	c.SettingsVersion = r.Uint64()
+	c.Kind = Kind(r.Uint8())
 	d.decodePayload(&r)
-	switch values {
-	case commandValues + 1:
+	if form.has(withPayer) {
 		c.Payer = r.String(NameBytesMax)
-		if c.Payer == "" {
-			r.Fail("an empty payer")
-		}
-	case commandValues + 2:
-		c.Payer = r.String(NameBytesMax)
-		c.Actor = decodeActor(&r)
-		if c.Actor == (Actor{}) {
-			r.Fail("an empty actor")
-		}
-	case commandValuesMax:
-		c.Payer = r.String(NameBytesMax)
-		c.Actor = decodeActor(&r)
+	}
+	if form.has(withActor) {
+		r.ArrayExactly(2)
+		c.Actor = Actor{Name: r.String(NameBytesMax), Failure: r.String(NameBytesMax)}
+	}
+	if form.has(withTags) {
 		r.Tagged(commandTags, c)
 	}
+	form.expect(&r, "command", c.form())
 	if err := r.Finish(); err != nil {
 		return nil, fmt.Errorf("decoding a command: %w", err)
 	}
 	return c, nil
-}
-
-func decodeActor(r *msgpack.Reader) Actor {
-	r.ArrayExactly(2)
-	return Actor{Name: r.String(NameBytesMax), Failure: r.String(NameBytesMax)}
 }
 
 // resized returns a slice of n elements. It reuses the memory of s if that is large enough.
@@ -385,19 +360,7 @@ func (d *Decoder) decodePayload(r *msgpack.Reader) {
 			c.Sends[i].DecodeFrom(r)
 		}
 	case KindReceive:
-		values := r.ArrayLen(receiveValues + 3) // the keys, NoRedrive and the claim are optional
-		c.Receive = &Receive{Max: int(r.UintMax(BatchMax)), VisibilityMs: r.Int64(), AttemptID: r.String(NameBytesMax)}
-		if values > receiveValues {
-			c.Receive.Keys = decodeKeys(r)
-		}
-		switch values {
-		case receiveValues + 2:
-			c.Receive.NoRedrive = decodeTrue(r)
-		case receiveValues + 3:
-			c.Receive.NoRedrive = r.Bool()
-			c.Receive.Claim = &Claim{}
-			r.Value(c.Receive.Claim)
-		}
+		c.Receive = decodeReceive(r)
 	case KindDelete:
 		d.deletes = resized(d.deletes, r.ArrayLen(BatchMax))
 		c.Deletes = d.deletes
@@ -414,9 +377,10 @@ func (d *Decoder) decodePayload(r *msgpack.Reader) {
 				r.Fail("change with %d values", values)
 			}
 			c.Changes[i] = VisibilityChange{Handle: decodeHandle(r), VisibilityMs: r.Int64()}
-			if values > changeValues {
-				c.Changes[i].Failed = decodeTrue(r)
+			if values > changeValues && !r.Bool() {
+				r.Fail("false where only true is written")
 			}
+			c.Changes[i].Failed = values > changeValues
 		}
 	default:
 		switch {
@@ -426,54 +390,6 @@ func (d *Decoder) decodePayload(r *msgpack.Reader) {
 			r.Value(payload{c})
 		case !r.Nil():
 			r.Fail("%v command without its nil", c.Kind)
-		}
-	}
-}
-
-// DecodeFrom reads what EncodeTo wrote. Bodies and attributes share memory with what r reads.
-func (s *Send) DecodeFrom(r *msgpack.Reader) {
-	const scheduledValues = sendValues + encryptedValues + sizeValues + 1 // the last is the schedule
-	values := r.ArrayLen(scheduledValues)
-	r.BytesInto(s.MessageID[:])
-	s.Body = r.Bytes(BodyBytesMax)
-	s.Attributes = r.Bytes(AttributesBytesMax)
-	s.SystemAttributes = r.Bytes(SystemAttributesBytesMax)
-	s.SenderID = r.StringLike(s.SenderID, NameBytesMax) // reuses the previous command's string if it is equal
-	s.Group = r.String(NameBytesMax)
-	s.DedupID = r.String(NameBytesMax)
-	s.DelayMs = r.Int64()
-	if values < sendValues {
-		r.Fail("send with %d values", values)
-	}
-
-	// A Decoder reuses s, so the optional fields must be cleared.
-	s.DataKey = 0
-	s.PlaintextDedupID = ""
-	s.SizeBytes = 0
-	s.Compressed = false
-	s.Schedule = ""
-	// The array's length says which optional values follow.
-	if values == scheduledValues {
-		s.DataKey = r.Uint64()
-		s.PlaintextDedupID = r.String(NameBytesMax)
-		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
-		s.Schedule = r.String(NameBytesMax)
-		return
-	}
-	optional := values - sendValues
-	withKey := optional >= encryptedValues
-	withSize := optional == sizeValues || optional == encryptedValues+sizeValues
-	if withKey {
-		s.DataKey = r.Uint64()
-		s.PlaintextDedupID = r.String(NameBytesMax)
-		if s.DataKey == 0 {
-			r.Fail("an encrypted message without a data key")
-		}
-	}
-	if withSize {
-		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
-		if s.SizeBytes == 0 {
-			r.Fail("a message with a size of 0")
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// This file has the formats of most command payloads. They are stored in the Raft log, so they must not change. Golden
-// files in testdata pin their bytes.
+// This file has the formats of most command payloads. They are stored in the Raft log, so their positional values must
+// not change, and golden files in testdata pin them. A new field is tagged, as in Erase.
 //
 // One method Fields serves both directions, because a msgpack.Fields either writes or reads each field that it is
 // given. f.Begin(n, ...) starts an array of n values. Each further argument stands for an optional value that a later
@@ -16,6 +16,61 @@ import (
 // f.Fixed is for bytes of a fixed length, f.Shared for bytes that are not copied when they are read, and f.Coded for a
 // value that has its own methods EncodeTo and DecodeFrom. A last argument such as NameBytesMax is the limit that the
 // decoder enforces.
+
+// format describes the payload of a kind. It is zero for a kind without a payload.
+type format struct {
+	// batchSize returns how many items the payload has, which must be 1 to BatchMax. It may be nil.
+	batchSize func(c *Command) int
+	// codec encodes or decodes the payload. It is nil for sends, receives, deletes and visibility changes, which
+	// codec_command.go encodes directly.
+	codec func(f *msgpack.Fields, c *Command)
+	// check returns an error if a value in the payload is out of range. It may be nil.
+	check func(c *Command) error
+}
+
+// singlePayload returns the format of a payload that is a single pointer field of Command, such as Command.Seek.
+// fieldOf returns the address of that field, so that the decoder can set it. If the payload's type has a method check,
+// the format uses it for validation.
+func singlePayload[T any, P msgpack.RecordOf[T]](fieldOf func(*Command) **T) format {
+	result := format{
+		batchSize: func(c *Command) int { return oneIfPresent(*fieldOf(c)) },
+		codec: func(f *msgpack.Fields, c *Command) {
+			field := fieldOf(c)
+			if f.Reads() {
+				*field = new(T)
+			}
+			if *field == nil {
+				f.Nil()
+				return
+			}
+			f.Record(P(*field))
+		},
+	}
+
+	// P is *T. A nil P is enough to find out whether the type has a method check.
+	type checker interface{ check() error }
+	if _, ok := any(P(nil)).(checker); ok {
+		result.check = func(c *Command) error {
+			payload := P(*fieldOf(c))
+			return any(payload).(checker).check()
+		}
+	}
+	return result
+}
+
+// oneIfPresent is the batchSize of a payload that is not a batch. It is 0, which is invalid, if the payload is missing.
+func oneIfPresent[T any](payload *T) int {
+	if payload == nil {
+		return 0
+	}
+	return 1
+}
+
+// withCheck returns a copy of the format that validates commands with check.
+func (f format) withCheck(check func(c *Command) error) format {
+	f.check = check
+	return f
+}
 
 // dropCodec writes or reads the payload of KindDrop. It is nil if the queue is deleted for good.
 func dropCodec(f *msgpack.Fields, c *Command) {

@@ -18,22 +18,12 @@ import (
 //	7  held ms       how long consumers held the messages of a delete
 //	8  received ms   the time of a receive
 //	9  lateness      counts of the deletes that came after the visibility timeout
+//	10 tagged fields
 //
-// Values 5 to 9 were added by later releases. The array ends after the last value that is needed, and unused values
-// before it are nil.
+// The array ends after the last value that is needed, but not before the codes. Unused values before its end are nil.
 
 // resultVersion is the version of the format.
 const resultVersion = 1
-
-// The possible lengths of the array, named after the last value.
-const (
-	resultToCodes       = 4
-	resultToTasks       = 5 // a list of move tasks
-	resultToMissingKeys = 6 // a receive that has skipped messages
-	resultToHeldMs      = 7 // a delete
-	resultToReceivedMs  = 8 // a receive that reports its time
-	resultToLateness    = 9 // a late delete
-)
 
 // Encode returns the encoded result. The caller owns the bytes. It panics if the body of a message is still on disk;
 // see Evictable.
@@ -45,9 +35,10 @@ func (res *Result) Encode() []byte {
 
 // EncodeIn is like Encode, but uses the memory of an empty writer, and returns its body.
 func (res *Result) EncodeIn(w *msgpack.Writer) []byte {
-	values := res.encodedValues()
+	needed := res.neededSections()
+	form := resultForms.shortest(needed)
 	w.Uint64(resultVersion)
-	w.ArrayLen(values)
+	w.ArrayLen(form.values)
 	w.Uint64(uint64(res.Code))
 	encodeSent(w, res.Sent)
 	w.ArrayLen(len(res.Messages))
@@ -56,53 +47,36 @@ func (res *Result) EncodeIn(w *msgpack.Writer) []byte {
 	}
 	encodeCodes(w, res.Codes)
 
-	switch values {
-	case resultToTasks:
+	// follows reports whether a section must be written next. It writes the nil of an unused one.
+	follows := func(section sections) bool {
+		if form.has(section) && needed&section == 0 {
+			w.Nil()
+		}
+		return needed&section != 0
+	}
+	if follows(withTasks) {
 		w.ArrayLen(len(res.Tasks))
 		for i := range res.Tasks {
 			w.ArrayLen(taskValues)
 			res.Tasks[i].encode(w)
 		}
-	case resultToMissingKeys:
-		w.Nil() // tasks
+	}
+	if follows(withKeys) {
 		encodeKeys(w, res.MissingKeys)
-	case resultToHeldMs, resultToLateness:
-		w.Nil() // tasks
-		w.Nil() // missing keys
+	}
+	if follows(withHeldMs) {
 		w.Int64(res.HeldMs)
-		if values == resultToLateness {
-			w.Nil()                    // received ms
-			w.Value(new(res.Lateness)) // a copy, because a pointer into res would move every Result to the heap
-		}
-	case resultToReceivedMs:
-		w.Nil() // tasks
-		if len(res.MissingKeys) > 0 {
-			encodeKeys(w, res.MissingKeys)
-		} else {
-			w.Nil()
-		}
-		w.Nil()                             // held ms
+	}
+	if follows(withReceivedMs) {
 		w.Int64(res.Messages[0].ReceivedMs) // the same for all messages
 	}
-	return w.Body()
-}
-
-// encodedValues returns the length of the result's array.
-func (res *Result) encodedValues() int {
-	switch {
-	case len(res.Messages) > 0 && res.Messages[0].ReceivedMs != 0:
-		return resultToReceivedMs
-	case res.Lateness != Lateness{}:
-		return resultToLateness
-	case res.HeldMs > 0:
-		return resultToHeldMs
-	case len(res.MissingKeys) > 0:
-		return resultToMissingKeys
-	case len(res.Tasks) > 0:
-		return resultToTasks
-	default:
-		return resultToCodes
+	if follows(withLateness) {
+		w.Value(new(res.Lateness)) // a copy, because a pointer into res would move every Result to the heap
 	}
+	if follows(withTags) {
+		w.Tagged(resultTags, new(res.ResultExtras))
+	}
+	return w.Body()
 }
 
 // taskValues is how many values a task has.
@@ -150,80 +124,67 @@ func encodeCodes(w *msgpack.Writer, codes []Code) {
 	}
 }
 
-// The number of values in the sections of an encoded Message; see Message.encode.
-const (
-	messageValues = 11 // every message has these values
-	movedValues   = 2  // a message that came from another queue also has these
-	keyValues     = 1  // an encrypted message also has its data key
-	// loggedValues is the total for a message from a message log: all sections above, and its sequence number in the log.
-	loggedValues = messageValues + movedValues + keyValues + 1
-	// A compressed message has all these values, even those that are zero, and then its expanded size.
-	compressedValues = loggedValues + 1
-	// returnedValues is the same for a replayed message of a subscription, with the time of its return.
-	returnedValues = compressedValues + 1
-)
-
-// encode writes the message as an array. The decoder infers from its length which sections are present:
+// encode writes the message as an array. Values after "|" are optional:
 //
-//	always               message id, seq, receive, body, attributes, system attributes, sender id, group, dedup id,
-//	                     sent ms, first receive ms
-//	from another queue   earlier receives, source ARN
-//	if encrypted         data key
-//	from a message log   the values of the two rows above, even if zero, and then the sequence number in the log
-//	if compressed        the values of the row above, even if zero, and then the expanded size
-//	if returned          the values of the row above, even if zero, and then returned ms
+//	[message id, seq, receive, body, attributes, system attributes, sender id, group, dedup id, sent ms, first receive ms
+//	| earlier receives, source ARN | data key | sequence number in a message log | expanded size | tagged fields]
 func (m *Message) encode(w *msgpack.Writer) {
 	m.evicted.mustBeRead()
-	returned := m.ReturnedMs != 0
-	withSize := m.ExpandedBytes != 0 || returned
-	withLogSeq := m.LogSeq != 0 || withSize
-	withOrigin := m.EarlierReceives != 0 || m.SourceARN != "" || withLogSeq
-	withKey := m.DataKey != 0 || withLogSeq
-	values := messageValues
-	if withOrigin {
-		values += movedValues
-	}
-	if withKey {
-		values += keyValues
-	}
-	if withLogSeq {
-		values++
-	}
-	if withSize {
-		values++
-	}
-	if returned {
-		values++
-	}
-
-	w.ArrayLen(values)
+	form := m.form()
+	w.ArrayLen(form.values)
 	w.Bytes(m.MessageID[:])
 	w.Uint64(m.Seq)
 	w.Uint64(uint64(m.Receive))
-	w.Bytes(m.Body)
-	w.Bytes(m.Attributes)
-	w.Bytes(m.SystemAttributes)
-	w.String(m.SenderID)
-	w.String(m.Group)
-	w.String(m.DedupID)
+	m.encodeBody(w)
+	m.encodeNames(w)
 	w.Int64(m.SentMs)
 	w.Int64(m.FirstReceiveMs)
-	if withOrigin {
+	if form.has(withOrigin) {
 		w.Uint64(uint64(m.EarlierReceives))
 		w.String(m.SourceARN)
 	}
-	if withKey {
+	if form.has(withKey) {
 		w.Uint64(m.DataKey)
 	}
-	if withLogSeq {
+	if form.has(withLogSeq) {
 		w.Uint64(m.LogSeq)
 	}
-	if withSize {
+	if form.has(withSize) {
 		w.Uint64(uint64(m.ExpandedBytes))
 	}
-	if returned {
-		w.Int64(m.ReturnedMs)
+	if form.has(withTags) {
+		w.Tagged(messageTags, m)
 	}
+}
+
+func (m *Message) decode(r *msgpack.Reader) {
+	*m = Message{}
+	form := deliveredForms.read(r, "message")
+	r.BytesInto(m.MessageID[:])
+	m.Seq = r.Uint64()
+	m.Receive = r.Uint32()
+	m.decodeBody(r)
+	m.decodeNames(r)
+	m.SentMs = r.Int64()
+	m.FirstReceiveMs = r.Int64()
+	if form.has(withOrigin) {
+		m.EarlierReceives = r.Uint32()
+		m.SourceARN = r.String(NameBytesMax)
+	}
+	if form.has(withKey) {
+		m.DataKey = r.Uint64()
+	}
+	if form.has(withLogSeq) {
+		m.LogSeq = r.Uint64()
+	}
+	if form.has(withSize) {
+		m.ExpandedBytes = int(r.UintMax(compressedBit - 1))
+		m.Compressed = m.ExpandedBytes != 0
+	}
+	if form.has(withTags) {
+		r.Tagged(messageTags, m)
+	}
+	form.expect(r, "message", m.form())
 }
 
 // DecodeResult reads what Encode wrote. Bodies and attributes in the result share memory with b. Lengths are checked
@@ -233,10 +194,7 @@ func DecodeResult(b []byte) (Result, error) {
 	if version := r.Uint64(); version != resultVersion {
 		r.Fail("result of version %d, this program reads version %d", version, resultVersion)
 	}
-	values := r.ArrayLen(resultToLateness)
-	if values < resultToCodes {
-		r.Fail("result with %d values", values)
-	}
+	form := resultForms.read(&r, "result")
 	res := Result{Code: decodeCode(&r), Sent: decodeSent(&r)}
 	if n := r.ArrayLen(BatchMax); n > 0 {
 		res.Messages = make([]Message, n)
@@ -245,61 +203,52 @@ func DecodeResult(b []byte) (Result, error) {
 		}
 	}
 	res.Codes = decodeCodes(&r)
-	res.decodeOptional(&r, values)
+	res.decodeOptional(&r, form)
 	if err := r.Finish(); err != nil {
 		return Result{}, fmt.Errorf("decoding a result: %w", err)
 	}
 	return res, nil
 }
 
-// decodeOptional reads the values after the codes. values is the length of the result's array. It accepts only the
-// combinations that Encode writes. (r.Nil consumes the next value only if that is nil, and reports whether it was.)
-func (res *Result) decodeOptional(r *msgpack.Reader, values int) {
-	switch values {
-	case resultToTasks:
+// decodeOptional reads the values after the codes.
+func (res *Result) decodeOptional(r *msgpack.Reader, form recordForm) {
+	var found sections
+	// follows reports whether a section must be read next. It consumes the nil of an unused one.
+	follows := func(section sections) bool {
+		found |= section.when(form.has(section) && !r.Nil())
+		return found&section != 0
+	}
+	if follows(withTasks) {
 		res.Tasks = make([]TaskState, r.ArrayLen(TasksMax))
 		for i := range res.Tasks {
 			r.ArrayExactly(taskValues)
 			res.Tasks[i].decode(r)
 		}
-		if len(res.Tasks) == 0 {
-			r.Fail("an empty list of tasks")
-		}
-	case resultToMissingKeys:
-		if !r.Nil() {
-			r.Fail("tasks in the response to a receive")
-		}
+	}
+	if follows(withKeys) {
 		res.MissingKeys = decodeKeys(r)
-	case resultToHeldMs, resultToLateness:
-		noTasks := r.Nil()
-		noMissingKeys := r.Nil()
-		if !noTasks || !noMissingKeys {
-			r.Fail("tasks or data keys in the response to a delete")
-		}
+	}
+	if follows(withHeldMs) {
 		res.HeldMs = r.Int64()
-		if values == resultToLateness {
-			noReceivedMs := r.Nil()
-			late := new(Lateness) // decoding into res.Lateness would move every Result to the heap
-			r.Value(late)
-			if !noReceivedMs || *late == (Lateness{}) {
-				r.Fail("a time, or no lateness, in the response to a late delete")
-			}
-			res.Lateness = *late
-		}
-	case resultToReceivedMs:
-		noTasks := r.Nil()
-		if !r.Nil() {
-			res.MissingKeys = decodeKeys(r)
-		}
-		noHeldMs := r.Nil()
+	}
+	if follows(withReceivedMs) {
 		receivedMs := r.Int64()
-		if !noTasks || !noHeldMs || receivedMs == 0 || len(res.Messages) == 0 {
-			r.Fail("a receive time in the response to another command")
-		}
 		for i := range res.Messages {
 			res.Messages[i].ReceivedMs = receivedMs
 		}
 	}
+	if follows(withLateness) {
+		late := new(Lateness) // decoding into res.Lateness would move every Result to the heap
+		r.Value(late)
+		res.Lateness = *late
+	}
+	if follows(withTags) {
+		res.ResultExtras = r.TaggedValue(resultTags)
+	}
+	if found != res.neededSections() {
+		r.Fail("result with an empty value where nil is written")
+	}
+	form.expect(r, "result", resultForms.shortest(found))
 }
 
 func decodeCode(r *msgpack.Reader) Code { return Code(r.UintMax(uint64(codeMax))) }
@@ -330,60 +279,4 @@ func decodeCodes(r *msgpack.Reader) []Code {
 		codes[i] = decodeCode(r)
 	}
 	return codes
-}
-
-func (m *Message) decode(r *msgpack.Reader) {
-	values := r.ArrayLen(returnedValues)
-	r.BytesInto(m.MessageID[:])
-	m.Seq = r.Uint64()
-	m.Receive = r.Uint32()
-	m.Body = r.Bytes(BodyBytesMax)
-	m.Attributes = r.Bytes(AttributesBytesMax)
-	m.SystemAttributes = r.Bytes(SystemAttributesBytesMax)
-	m.SenderID = r.String(NameBytesMax)
-	m.Group = r.String(NameBytesMax)
-	m.DedupID = r.String(NameBytesMax)
-	m.SentMs = r.Int64()
-	m.FirstReceiveMs = r.Int64()
-	if values < messageValues {
-		r.Fail("message with %d values", values)
-		return
-	}
-	if values >= loggedValues {
-		m.EarlierReceives = r.Uint32()
-		m.SourceARN = r.String(NameBytesMax)
-		m.DataKey = r.Uint64()
-		m.LogSeq = r.Uint64()
-		if values >= compressedValues {
-			m.ExpandedBytes = int(r.UintMax(compressedBit - 1))
-		}
-		if values == returnedValues {
-			m.ReturnedMs = r.Int64()
-		}
-		switch {
-		case values == loggedValues && m.LogSeq == 0:
-			r.Fail("a message of a log without a number")
-		case values == compressedValues && m.ExpandedBytes == 0:
-			r.Fail("a compressed message without a size")
-		case values == returnedValues && m.ReturnedMs == 0:
-			r.Fail("a returned message without a time")
-		}
-		return
-	}
-	optional := values - messageValues
-	withOrigin := optional >= movedValues
-	withKey := optional == keyValues || optional == movedValues+keyValues
-	if withOrigin {
-		m.EarlierReceives = r.Uint32()
-		m.SourceARN = r.String(NameBytesMax)
-		if m.EarlierReceives == 0 && m.SourceARN == "" {
-			r.Fail("a moved message that comes from nowhere")
-		}
-	}
-	if withKey {
-		m.DataKey = r.Uint64()
-		if m.DataKey == 0 {
-			r.Fail("an encrypted message without a data key")
-		}
-	}
 }

@@ -439,7 +439,7 @@ func TestTheRequestStandsBeforeTheCommand(t *testing.T) {
 	require.Equal(t, "0e010203-0405-0607-0809-0a0b0c0d0e0f", asked.Request.String())
 }
 
-// TestSettingsHaveTheirOwnSums looks at settings with any parts. The number of their values must say which they have.
+// TestSettingsHaveTheirOwnSums looks at settings with any sections. The length must say which they have.
 func TestSettingsHaveTheirOwnSums(t *testing.T) {
 	for redrive := range 2 {
 		for delay := range 2 {
@@ -449,9 +449,9 @@ func TestSettingsHaveTheirOwnSums(t *testing.T) {
 					s.Name, s.Log.Queue, s.PlacementVersion, s.Flow.Paused = "q", uint64(others&1), uint64(others>>1&1),
 						others>>2&1 == 1
 				}
-				has, ok := partsOf(valuesOf(s.parts()))
-				require.True(t, ok)
-				require.Equal(t, s.parts(), has)
+				var read Settings
+				require.NoError(t, msgpack.Decode(msgpack.Encode(&s), &read))
+				require.Equal(t, s, read)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ type DueSchedule struct {
 
 // startSchedule stores the recurring message s with content c. It replaces a schedule with the same name. A queue
 // cannot have schedules if it deduplicates, or if it reads a message log.
-func (p *partition) startSchedule(s *Send, c *content) Sent {
+func (p *partition) startSchedule(s *Send, c *storedContent) Sent {
 	if p.settings.exactlyOnce() || p.log != nil {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
@@ -103,7 +103,7 @@ func (p *partition) isScheduleOfOther(s *Send) bool {
 	if at < 0 {
 		return false
 	}
-	return ownerOf(p.mustGet(p.schedules[at].seq).content.senderID) != ownerOf(s.SenderID)
+	return ownerOf(p.mustGet(p.schedules[at].seq).content.SenderID) != ownerOf(s.SenderID)
 }
 
 // ownerOf returns the account, user or role in a Send.SenderID. The session of a role sends as "roleID:sessionName".
@@ -134,11 +134,11 @@ func (p *partition) isRecurring(seq uint64) bool { return scheduleIndex(p.schedu
 
 // fireSchedule parks p.schedules[at], whose message m is due. It also prepares c, the content of the copy, which the
 // caller enqueues.
-func (p *partition) fireSchedule(at int, m message, c *content) {
+func (p *partition) fireSchedule(at int, m message, c *storedContent) {
 	p.schedules = slices.Clone(p.schedules) // a snapshot may share the slice
 	p.schedules[at].firedMs = m.visibleAtMs
 	c.history = nil // the copy counts as sent now, and not when the schedule was created
-	c.messageID = firedMessageID(c.messageID, m.visibleAtMs)
+	c.MessageID = firedMessageID(c.MessageID, m.visibleAtMs)
 
 	parked := m
 	parked.visibleAtMs += parkedDelayMs

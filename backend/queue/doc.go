@@ -62,10 +62,13 @@
 //
 //	command.go       what goes in
 //	result.go        what comes out
+//	content.go       the fields of a message
+//	settings.go      the attributes of a queue that a partition needs
 //	state.go         the state of a slot, and the loop that applies a Raft entry
 //	session.go       why a retried command is not executed twice
 //	execute.go       from a command to its handler
 //	kinds.go         the table of commands and handlers
+//	kinds_traits.go  its columns that other packages read
 //	partition.go     a partition, and the passage of time
 //	message.go       a stored message
 //	message_size.go  the stored, counted and reported size of a message
@@ -95,11 +98,14 @@
 //
 // # Formats
 //
+// A record has positional values, which never change, and may end in a map of tagged fields (msgpack.Tags). The table
+// of these stands below the record's struct, so a new field needs none of the following files.
+//
 //	codec_command.go      commands
 //	codec_payload.go      the payloads of the rarer commands
-//	codec_settings.go     settings
-//	codec_tagged.go       the tagged fields at the end of commands and settings
 //	codec_result.go       results
+//	codec_settings.go     settings (frozen)
+//	codec_forms.go        the optional positional values of earlier releases (frozen)
 //	snapshot.go           taking and writing a snapshot
 //	snapshot_restore.go   reading a snapshot
 //	snapshot_segments.go  reading its segments

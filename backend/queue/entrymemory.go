@@ -81,7 +81,7 @@ func (s *State) EndEntry() {
 
 // retainEntryMemory decides whether c, the content of the new message seq, stays in the current entry's buffer. If so,
 // it counts the bytes as used. Otherwise it copies them.
-func (p *partition) retainEntryMemory(c *content, seq uint64) {
+func (p *partition) retainEntryMemory(c *storedContent, seq uint64) {
 	entry := p.memory.current
 	size := c.storedSize()
 	if entry == nil || size < borrowBytesMin {
@@ -100,7 +100,7 @@ func (p *partition) retainEntryMemory(c *content, seq uint64) {
 }
 
 // releaseEntryMemory records that content c no longer uses its entry's buffer.
-func (p *partition) releaseEntryMemory(c *content) {
+func (p *partition) releaseEntryMemory(c *storedContent) {
 	e := c.extent
 	if e == nil || e.entry == nil {
 		return // c has its own allocation, or its entry has been compacted

@@ -136,7 +136,7 @@ func (r *regions) check() {
 	r.entries = kept
 	for _, p := range r.machine.partitions {
 		p.messages.Ascend(func(m message) bool {
-			require.True(r.t, bytes.Equal(r.bodies[m.content.messageID], m.content.body), "body of message %d", m.seq)
+			require.True(r.t, bytes.Equal(r.bodies[m.content.MessageID], m.content.body), "body of message %d", m.seq)
 			attributes, system := m.content.encodedAttributes()
 			if attributes != nil || system != nil {
 				require.Equal(r.t, "attributes+trace", string(attributes)+"+"+string(system))

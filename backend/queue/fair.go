@@ -246,7 +246,7 @@ func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
 			}
 			return true
 		}
-		t := p.tenants[p.mustGet(first.seq).content.group]
+		t := p.tenants[p.mustGet(first.seq).content.Group]
 		if load, ok := p.fairness.loads.Get(tenantLoad{group: t.group}); ok && p.fairness.noisy(p.clockMs, &load) {
 			noisy = append(noisy, noisyTenant{inFlight: load.inFlight, tenant: t})
 		} else {

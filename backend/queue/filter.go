@@ -73,7 +73,7 @@ func (filter *ReceiveFilter) ScanLimitReached() bool {
 // passes reports whether the filter accepts m. If not, the filter counts m as skipped.
 func (m *message) passes(filter *ReceiveFilter) bool {
 	if !filter.isForTask() {
-		return filter.CanDecrypt(m.content.dataKey)
+		return filter.CanDecrypt(m.content.DataKey)
 	}
 	_, ok := m.targetFor(filter.task)
 	if !ok {

@@ -85,7 +85,7 @@ func (p *partition) put(m *message) {
 	case p.waitsForSource(m): // it joins its group later (source_wait.go)
 		p.sourceWaiters.add(m)
 	case p.settings.FIFO:
-		p.ensureGroup(m.content.group).insert(m.seq)
+		p.ensureGroup(m.content.Group).insert(m.seq)
 	}
 	p.index(*m)
 }
@@ -147,8 +147,8 @@ func (p *partition) removeFromGroup(m *message) {
 	if !p.settings.FIFO {
 		// p.tenants has the groups that have visible messages. Once a group has none, p.fairness may forget how busy the
 		// group has kept the consumers (fair.go).
-		if p.tenants[m.content.group] == nil {
-			p.fairness.forgetIfIdle(m.content.group)
+		if p.tenants[m.content.Group] == nil {
+			p.fairness.forgetIfIdle(m.content.Group)
 		}
 		return
 	}
@@ -156,7 +156,7 @@ func (p *partition) removeFromGroup(m *message) {
 		p.sourceWaiters.remove(m)
 		return
 	}
-	g := p.groups[m.content.group]
+	g := p.groups[m.content.Group]
 	g.remove(p.id, m.seq)
 	p.reindexGroup(g)
 }
@@ -169,15 +169,15 @@ func (p *partition) index(m message) {
 		if m.receives == 0 {
 			p.delayedCount++
 		} else {
-			p.fairness.startFlight(p.clockMs, p.tenantOf(m.content.group))
-			p.recheckInFlightLimit(m.content.group)
+			p.fairness.startFlight(p.clockMs, p.tenantOf(m.content.Group))
+			p.recheckInFlightLimit(m.content.Group)
 		}
 	case !p.settings.FIFO:
-		p.addReady(p.orderKey(&m), m.content.group)
+		p.addReady(p.orderKey(&m), m.content.Group)
 		p.countUnread(&m, 1)
 	}
 	if p.settings.FIFO && !m.deferred() {
-		p.reindexGroup(p.groups[m.content.group])
+		p.reindexGroup(p.groups[m.content.Group])
 	}
 }
 
@@ -185,9 +185,9 @@ func (p *partition) index(m message) {
 // corrects ready once the message has its new state.
 func (p *partition) unindex(m message) {
 	if m.hidden(p.clockMs) {
-		p.unhide(m.timeKey(), m.content.group)
+		p.unhide(m.timeKey(), m.content.Group)
 	} else if !p.settings.FIFO {
-		if !p.removeReady(p.orderKey(&m), m.content.group) {
+		if !p.removeReady(p.orderKey(&m), m.content.Group) {
 			panic(fmt.Sprintf("partition %v: message %d, visible since %d, is not ready at %d", p.id, m.seq, m.visibleAtMs,
 				p.clockMs))
 		}

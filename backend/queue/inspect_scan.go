@@ -385,7 +385,7 @@ func (b *pageBuilder) selects(m *message) bool {
 
 // isNamed reports whether a message has one of the query's IDs and sequence numbers, as far as the query has any.
 func (b *pageBuilder) isNamed(m *message) bool {
-	return (len(b.ids) == 0 || b.ids[m.content.messageID]) && (len(b.seqs) == 0 || b.seqs[m.seq])
+	return (len(b.ids) == 0 || b.ids[m.content.MessageID]) && (len(b.seqs) == 0 || b.seqs[m.seq])
 }
 
 // arrivedMs returns when the message was sent to this queue, or moved here. That is earlier than its sentMs if the

@@ -21,10 +21,10 @@ func (s *Scanner) IgnoreLog() {
 // wasListedFromLog reports whether m is the copy of a message that an earlier page has listed directly from the log.
 func (b *pageBuilder) wasListedFromLog(m *message) bool {
 	reached := b.page.Next.LogSeq
-	if reached == 0 || m.content.fromLog == nil {
+	if reached == 0 || m.content.fromLog() == nil {
 		return false
 	}
-	return b.rankOf(m.content.fromLog.seq) <= b.rankOf(reached)
+	return b.rankOf(m.content.fromLog().seq) <= b.rankOf(reached)
 }
 
 // scanLog adds the unread messages of the log. It reports whether none is left.
@@ -56,7 +56,7 @@ func (b *pageBuilder) scanLog() (done bool, err error) {
 			}
 			b.page.Examined++
 			b.page.Next.LogAddress = c.seq
-			b.page.Next.LogSeq = c.content.fromLog.seq
+			b.page.Next.LogSeq = c.content.fromLog().seq
 			if selected {
 				c.position = b.page.Next
 				b.detach(&c)
@@ -108,7 +108,7 @@ func (b *pageBuilder) readLogSegment(seg *segment, offset int64) (unread []candi
 	}
 	err = b.p.eachRecord(records, func(index int, m *message) {
 		if at := seg.position + int64(index); at >= first && at <= last && !b.p.removedInLog.has(at) {
-			m.content.fromLog = &logIdentity{seq: m.seq, sentMs: m.sentMs}
+			m.content.setFromLog(logIdentity{seq: m.seq, sentMs: m.sentMs})
 			m.seq = notLoadedBit | uint64(at)
 			unread = append(unread, candidate{message: *m})
 		}

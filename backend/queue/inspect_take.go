@@ -130,8 +130,8 @@ func (s *Scanner) Locate(take *Take, readRecords RecordReader) error {
 // copyOfSpilled returns nil for a message that is in memory.
 func copyOfSpilled(c candidate) *spilledCopy {
 	if c.isOnlyInLog() { // its record gets the sequence number that it has in the log
-		c.seq = c.content.fromLog.seq
-		c.content.fromLog = nil
+		c.seq = c.content.fromLog().seq
+		c.content.setFromLog(logIdentity{})
 	} else if !c.spilled {
 		return nil
 	}
@@ -277,7 +277,7 @@ func (seg *segment) mayHave(spilled *spilledCopy, m *message) bool {
 
 // takeCode returns the code for a chosen message. m is nil if the partition does not have it.
 func (p *partition) takeCode(take *Take, chosen *Chosen, m *takenMessage) Code {
-	if m == nil || (chosen.MessageID != [16]byte{} && chosen.MessageID != m.content.messageID) {
+	if m == nil || (chosen.MessageID != [16]byte{} && chosen.MessageID != m.content.MessageID) {
 		if p.predatesSplit(chosen.Seq) {
 			return Misrouted
 		}
@@ -319,7 +319,7 @@ func (p *partition) startTakenMove(m *takenMessage, target Target, taken *takenM
 		p.update(m.message, visible)
 	}
 	p.startMove(visible, move{number: p.lastMove + 1, target: target, taken: taken})
-	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.MessageID}
 }
 
 // finishTakenMove ends a move that a take has started. m is its message.

@@ -224,8 +224,8 @@ func (p *spilledPair) requireGroupsInOrder(id PartitionID) {
 		require.NoError(p, err)
 		require.Len(p, messages, seg.messages)
 		for _, m := range messages {
-			require.Greater(p, m.seq, latest[m.content.group])
-			latest[m.content.group] = m.seq
+			require.Greater(p, m.seq, latest[m.content.Group])
+			latest[m.content.Group] = m.seq
 		}
 	}
 }

@@ -181,7 +181,7 @@ func (m message) deleted(atMs int64, by string, purged bool) message {
 		return m
 	}
 	deletion := &Deletion{AtMs: atMs, By: by, Purged: purged, EnqueuedMs: m.sentMs, Seq: m.seq}
-	if inLog := m.content.fromLog; inLog != nil {
+	if inLog := m.content.fromLog(); inLog != nil {
 		deletion.EnqueuedMs = inLog.sentMs
 		deletion.Seq = inLog.seq
 	}

@@ -49,7 +49,7 @@ func (p *partition) findKept(chosen *Chosen) (found *message, wellFormed bool) {
 	offset := int64(chosen.Seq &^ keptSeqBit)
 	seg, ok := p.kept.segmentAt(offset)
 	isRemoved := !ok || seg.removed.has(int(offset-p.kept.offsetOf(&seg)))
-	isOther := chosen.MessageID != [16]byte{} && chosen.MessageID != m.content.messageID
+	isOther := chosen.MessageID != [16]byte{} && chosen.MessageID != m.content.MessageID
 	if isRemoved || isOther || p.bodyGivenUp(&m) || m.trail.Deletion.AtMs <= p.keptHorizonAt(p.clockMs) {
 		return nil, true
 	}
@@ -77,7 +77,7 @@ func (p *partition) removeKept(chosen *Chosen, m *message) {
 func (p *partition) startReplay(kept *message, chosen *Chosen) StartedMove {
 	p.kept.replayedMs = p.clockMs
 	c := *kept.content
-	c.fromLog = nil
+	c.setFromLog(logIdentity{})
 	c.history = &history{sentMs: kept.reportedSentMs()}
 	returnsHere := chosen.Target == Target{Account: p.settings.Account, Name: p.settings.Name}
 	if source := kept.content.sourceARN(); source != "" && returnsHere {
@@ -89,7 +89,7 @@ func (p *partition) startReplay(kept *message, chosen *Chosen) StartedMove {
 	p.put(&m)
 	taken := &takenMove{replacement: chosen.Replacement.clone()}
 	p.startMove(m, move{number: p.lastMove + 1, target: chosen.Target, taken: taken})
-	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.MessageID}
 }
 
 // finishReplay ends the move of a replayed message. It does not count as moved out, because it has left the queue

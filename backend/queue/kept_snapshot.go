@@ -87,8 +87,8 @@ func (p *partitionState) readKept(scratch *partition, part *CapturedPart, from i
 
 // keepRestored keeps a message from a backup again.
 func (p *partition) keepRestored(m *Moved) {
-	c := &content{}
-	c.set(&m.Send, m.SenderID)
+	c := &storedContent{}
+	c.set(&m.Content, m.SenderID)
 	c.history = &history{sentMs: m.SentMs, receives: m.Receives, sourceARN: m.SourceARN}
 	deletion := m.Trail.Deletion
 	p.keep(message{seq: deletion.Seq, sentMs: deletion.EnqueuedMs, content: c, trail: m.Trail})

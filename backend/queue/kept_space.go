@@ -29,12 +29,16 @@ type Erase struct {
 	LastOffset int64
 }
 
+var eraseTags = msgpack.Tags[Erase]{
+	1: msgpack.Tag(func(e *Erase) *int64 { return &e.LastOffset }, (*msgpack.Fields).Int64),
+}
+
 // Fields implements msgpack.Record.
 func (e *Erase) Fields(f *msgpack.Fields) {
-	optional := f.Begin(1, e.LastOffset != 0)
+	optional := f.Begin(1, f.HasTagged(eraseTags, e))
 	f.Int64(&e.ForSpaceUntilMs)
 	if optional > 0 {
-		f.Int64(&e.LastOffset)
+		f.Tagged(eraseTags, e)
 	}
 }
 

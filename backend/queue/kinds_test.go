@@ -12,3 +12,11 @@ func TestEveryKindHasAnEffectOnTheSlotOrOnAPartition(t *testing.T) {
 		require.NotEqual(t, row.onSlot != nil, row.onMaintenance != nil || row.onPartition != nil, k)
 	}
 }
+
+func TestAnUnknownKindReachesTheStateMachine(t *testing.T) {
+	for _, k := range []Kind{0, kindMax + 1} {
+		require.Equal(t, Clients, k.Senders())
+		require.True(t, k.Has(AddsNoMessages))
+		require.False(t, k.Has(KeepsReservation))
+	}
+}

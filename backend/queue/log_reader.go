@@ -250,7 +250,7 @@ func (p *partition) newlyMissed() uint64 {
 // partition's next sequence number, and the partition's current time as its send time. The original values are kept in
 // fromLog.
 func (p *partition) copyFromLog(m *message) {
-	m.content.fromLog = &logIdentity{seq: m.seq, sentMs: m.sentMs}
+	m.content.setFromLog(logIdentity{seq: m.seq, sentMs: m.sentMs})
 	p.lastSeq++
 	m.seq = p.lastSeq
 	m.sentMs = p.clockMs

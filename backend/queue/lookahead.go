@@ -128,8 +128,8 @@ func (l *lookAhead) oldestSentMs() int64 {
 		}
 
 		sentMs := m.sentMs
-		if m.content.fromLog != nil {
-			sentMs = m.content.fromLog.sentMs // m was copied from a message log, so use the time of its send to the log
+		if m.content.fromLog() != nil {
+			sentMs = m.content.fromLog().sentMs // m was copied from a message log, so use the time of its send to the log
 		}
 		if l.p.settings.FIFO || m.receives < poisonReceives {
 			oldest = sentMs
@@ -179,7 +179,7 @@ func (l *lookAhead) anyGroupUnlocked() bool {
 	}
 	// The message before it expires.
 	for i := range l.expired {
-		if l.groupUnlocked(l.p.groups[l.expired[i].content.group]) {
+		if l.groupUnlocked(l.p.groups[l.expired[i].content.Group]) {
 			return true
 		}
 	}

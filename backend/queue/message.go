@@ -3,7 +3,7 @@ package queue
 import "cmp"
 
 // This file defines a stored message. Its mutable state (message) is separate from the data that the producer sent
-// (content), so that a receive copies only a few numbers.
+// (storedContent), so that a receive copies only a few numbers.
 
 // message is one stored message: its state, and a pointer to its content. The partition stores it by value in a
 // copy-on-write set, and replaces the value when the state changes. The content is immutable. So a snapshot that is
@@ -21,34 +21,63 @@ type message struct {
 	receives                      uint32
 	// moveNumber is 0 unless the message is marked for a move to another queue (move.go).
 	moveNumber uint64
-	content    *content
+	content    *storedContent
 	// trail is nil unless the partition knows who has handled the message (trail.go).
 	trail *Trail
 }
 
 func compareMessages(a, b *message) int { return cmp.Compare(a.seq, b.seq) }
 
-// content is what a producer sent. It is immutable once it is stored.
-type content struct {
-	messageID                [16]byte
-	body                     []byte
-	senderID, group, dedupID string
-	// dataKey is the data key that the message is encrypted with, 0 if it is not.
-	dataKey uint64
-	// sizeBytes and compressed are Send.SizeBytes and Send.Compressed.
-	sizeBytes  uint32
-	compressed bool
+// storedContent is a Content in a form that needs less memory, with what else is immutable once a message is stored.
+// It fills a size class of the allocator exactly, so one more word would cost two.
+type storedContent struct {
+	Header
+	body []byte
 	// attributes is nil for a message without any.
 	attributes *attributes
 	// history is nil for most messages.
 	history *history
-	// fromLog is nil unless the message was copied from a message log (log.go).
-	fromLog *logIdentity
+	// rare is nil for most messages too.
+	rare *rareContent
 	// extent is set if the body and attributes point into the buffer of a Raft entry (entrymemory.go). It is nil if they
 	// have their own allocation.
 	extent *extent
 	// evicted is set if the body and attributes are on disk instead of in memory (spill_evict.go).
 	evicted *BodyRef
+}
+
+// rareContent has the fields that few messages use, so that the others pay only for one pointer. It is immutable.
+type rareContent struct {
+	extras Extras
+	// fromLog is zero unless the message was copied from a message log (log.go).
+	fromLog logIdentity
+}
+
+func (c *storedContent) setRare(rare rareContent) {
+	c.rare = nil
+	if rare != (rareContent{}) {
+		c.rare = new(rare)
+	}
+}
+
+func (c *storedContent) extras() Extras {
+	if c.rare == nil {
+		return Extras{}
+	}
+	return c.rare.extras
+}
+
+// fromLog returns nil unless the message was copied from a message log.
+func (c *storedContent) fromLog() *logIdentity {
+	if c.rare == nil || c.rare.fromLog == (logIdentity{}) {
+		return nil
+	}
+	return &c.rare.fromLog
+}
+
+// setFromLog sets the identity that the message has in its log. It is zero for a message from no log.
+func (c *storedContent) setFromLog(inLog logIdentity) {
+	c.setRare(rareContent{extras: c.extras(), fromLog: inLog})
 }
 
 // history is what a message remembers from before it was enqueued in this partition. It may have been in another queue,
@@ -62,7 +91,7 @@ type history struct {
 }
 
 // sourceARN returns the ARN of the queue in which a dead letter failed, and "" for any other message.
-func (c *content) sourceARN() string {
+func (c *storedContent) sourceARN() string {
 	if c.history == nil {
 		return ""
 	}
@@ -76,24 +105,32 @@ type attributes struct {
 
 // set fills c from s. The body and attributes are shared with s, not copied. senderID has the same text as s.SenderID.
 // It is passed separately so that many messages can share the memory of one string.
-func (c *content) set(s *Send, senderID string) {
-	*c = content{messageID: s.MessageID, senderID: senderID, group: s.Group, dedupID: s.DedupID,
-		dataKey: s.DataKey, sizeBytes: s.SizeBytes, compressed: s.Compressed}
-	c.setBody(s.Body, s.Attributes, s.SystemAttributes)
+func (c *storedContent) set(s *Content, senderID string) {
+	*c = storedContent{Header: s.Header}
+	c.SenderID = senderID
+	c.setRare(rareContent{extras: s.Extras})
+	c.setBody(s)
 }
 
-// setBody stores references to a body, its message attributes and its system attributes.
-func (c *content) setBody(body, messageAttributes, systemAttributes []byte) {
-	c.body = body
+// get is the inverse of set. The result has no body and no attributes while these are evicted.
+func (c *storedContent) get() Content {
+	s := Content{Extras: c.extras(), Header: c.Header, Body: c.body}
+	s.Attributes, s.SystemAttributes = c.encodedAttributes()
+	return s
+}
+
+// setBody stores references to the body, the message attributes and the system attributes of s.
+func (c *storedContent) setBody(s *Content) {
+	c.body = s.Body
 	c.evicted = nil
-	if len(messageAttributes)+len(systemAttributes) > 0 {
-		c.attributes = &attributes{attributes: messageAttributes, system: systemAttributes}
+	if len(s.Attributes)+len(s.SystemAttributes) > 0 {
+		c.attributes = &attributes{attributes: s.Attributes, system: s.SystemAttributes}
 	}
 }
 
 // detach copies the body and attributes into one new allocation of exactly their size, so that they no longer keep a
 // larger buffer in memory.
-func (c *content) detach() {
+func (c *storedContent) detach() {
 	var data []byte
 	if c.evicted == nil { // an evicted body is on disk, and needs no memory
 		data = make([]byte, 0, c.storedSize())
@@ -111,7 +148,7 @@ func (c *content) detach() {
 }
 
 // encodedAttributes returns the attributes and the system attributes, nil if empty.
-func (c *content) encodedAttributes() (message, system []byte) {
+func (c *storedContent) encodedAttributes() (message, system []byte) {
 	if c.attributes == nil {
 		return nil, nil
 	}
@@ -134,11 +171,11 @@ func (m *message) hidden(nowMs int64) bool { return m.visibleAtMs > nowMs }
 func (m *message) isMoving() bool { return m.moveNumber != 0 }
 
 // isUngroupedUnread reports whether no consumer has received the message and it has no group.
-func (m *message) isUngroupedUnread() bool { return m.receives == 0 && m.content.group == "" }
+func (m *message) isUngroupedUnread() bool { return m.receives == 0 && m.content.Group == "" }
 
 // timeKey returns the message's key in an index by time.
 func (m *message) timeKey() timeKey {
-	return timeKey{visibleAtMs: m.visibleAtMs, seq: m.seq, neverReceived: m.receives == 0, grouped: m.content.group != ""}
+	return timeKey{visibleAtMs: m.visibleAtMs, seq: m.seq, neverReceived: m.receives == 0, grouped: m.content.Group != ""}
 }
 
 // originalSentMs returns when the producer sent the message, to this queue or another. For a copy from a message log,
@@ -161,27 +198,25 @@ func (m *message) earlierReceives() uint32 {
 // reportedSentMs returns the SentTimestamp that consumers see: when the producer sent the message, even if that was to
 // a message log or another queue.
 func (m *message) reportedSentMs() int64 {
-	if m.content.fromLog != nil {
-		return m.content.fromLog.sentMs
+	if m.content.fromLog() != nil {
+		return m.content.fromLog().sentMs
 	}
 	return m.originalSentMs()
 }
 
 // toDelivered returns the message as its latest receiver gets it.
 func (m *message) toDelivered() Message {
-	attributes, system := m.content.encodedAttributes()
 	delivered := Message{
-		MessageID: m.content.messageID, Seq: m.seq, Receive: m.receives,
-		Body: m.content.body, Attributes: attributes, SystemAttributes: system,
-		SenderID: m.content.senderID, Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
-		SentMs: m.reportedSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
-		SourceARN: m.content.sourceARN(), SizeBytes: m.content.reportedSize(), evicted: m.content.evicted,
+		Content: m.content.get(), Seq: m.seq, Receive: m.receives, SentMs: m.reportedSentMs(),
+		FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(), SourceARN: m.content.sourceARN(),
+		evicted: m.content.evicted,
 	}
-	if m.content.compressed {
+	delivered.SizeBytes = uint32(m.content.reportedSize())
+	if m.content.Compressed {
 		delivered.ExpandedBytes = m.content.size()
 	}
-	if m.content.fromLog != nil {
-		delivered.LogSeq = m.content.fromLog.seq
+	if m.content.fromLog() != nil {
+		delivered.LogSeq = m.content.fromLog().seq
 	}
 	return delivered
 }

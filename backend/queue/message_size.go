@@ -1,5 +1,7 @@
 package queue
 
+import "chasqui/node/msgpack"
+
 // A message has three sizes:
 //
 //	stored    the bytes that hosts keep, which the frontend may have compressed and encrypted
@@ -11,34 +13,26 @@ package queue
 // The counted size is never less than the stored size.
 
 // storedSize returns the number of bytes in the body and the attributes.
-func (s *Send) storedSize() int { return len(s.Body) + len(s.Attributes) + len(s.SystemAttributes) }
+func (c *Content) storedSize() int { return len(c.Body) + len(c.Attributes) + len(c.SystemAttributes) }
 
 // CountedSize returns the size with which the message counts against limits.
-func (s *Send) CountedSize() int {
-	if s.Compressed {
-		return max(s.storedSize(), int(s.SizeBytes))
+func (c *Content) CountedSize() int {
+	if c.Compressed {
+		return max(c.storedSize(), int(c.SizeBytes))
 	}
-	return s.storedSize()
+	return c.storedSize()
 }
 
-// reportedSize returns the size of the message as SQS counts it, or an estimate if the sender did not provide it.
-func (s *Send) reportedSize() int {
-	if s.SizeBytes != 0 {
-		return int(s.SizeBytes)
+// ReportedSize returns the size of the message as SQS counts it, or an estimate if the sender did not provide it.
+func (c *Content) ReportedSize() int {
+	if c.SizeBytes != 0 {
+		return int(c.SizeBytes)
 	}
-	return len(s.Body) + len(s.Attributes)
-}
-
-// ExpandedBytes returns Message.ExpandedBytes for the message.
-func (s *Send) ExpandedBytes() int {
-	if s.Compressed {
-		return s.CountedSize()
-	}
-	return 0
+	return len(c.Body) + len(c.Attributes)
 }
 
 // storedSize returns the number of bytes in the body and the attributes, whether they are in memory or on disk.
-func (c *content) storedSize() int {
+func (c *storedContent) storedSize() int {
 	if c.evicted != nil {
 		return int(c.evicted.size)
 	}
@@ -50,17 +44,17 @@ func (c *content) storedSize() int {
 }
 
 // size returns the counted size.
-func (c *content) size() int {
-	if c.compressed {
-		return max(c.storedSize(), int(c.sizeBytes))
+func (c *storedContent) size() int {
+	if c.Compressed {
+		return max(c.storedSize(), int(c.SizeBytes))
 	}
 	return c.storedSize()
 }
 
 // reportedSize returns the size of the message as SQS counts it, or an estimate if its sender did not provide it.
-func (c *content) reportedSize() int {
-	if c.sizeBytes != 0 {
-		return int(c.sizeBytes)
+func (c *storedContent) reportedSize() int {
+	if c.SizeBytes != 0 {
+		return int(c.SizeBytes)
 	}
 	if c.evicted != nil {
 		return int(c.evicted.size - c.evicted.systemSize) // SQS does not count system attributes
@@ -72,13 +66,16 @@ func (c *content) reportedSize() int {
 // compressedBit marks a compressed message in its encoded SizeBytes, in commands and in records.
 const compressedBit = 1 << 31
 
-func encodeSize(sizeBytes uint32, compressed bool) uint64 {
-	if compressed {
-		return uint64(sizeBytes | compressedBit)
+func (h *Header) encodeSize(w *msgpack.Writer) {
+	encoded := h.SizeBytes
+	if h.Compressed {
+		encoded |= compressedBit
 	}
-	return uint64(sizeBytes)
+	w.Uint64(uint64(encoded))
 }
 
-func decodeSize(encoded uint32) (sizeBytes uint32, compressed bool) {
-	return encoded &^ compressedBit, encoded&compressedBit != 0
+func (h *Header) decodeSize(r *msgpack.Reader) {
+	encoded := r.Uint32()
+	h.SizeBytes = encoded &^ compressedBit
+	h.Compressed = encoded&compressedBit != 0
 }

@@ -88,8 +88,9 @@ func TestOneEntryReloadsFewLargeMessagesHoweverWellTheyShrink(t *testing.T) {
 
 func TestTheExpandedSizeReachesTheFrontend(t *testing.T) {
 	for _, m := range []Message{
-		{Body: []byte("b"), DataKey: 7, ExpandedBytes: 50_000},
-		{Body: []byte("b"), DataKey: 7, ExpandedBytes: 600, LogSeq: 3, EarlierReceives: 2, SourceARN: "arn"},
+		{Body: []byte("b"), DataKey: 7, Compressed: true, ExpandedBytes: 50_000},
+		{Body: []byte("b"), DataKey: 7, Compressed: true, ExpandedBytes: 600, LogSeq: 3, EarlierReceives: 2,
+			SourceARN: "arn"},
 	} {
 		decoded, err := DecodeResult((&Result{Messages: []Message{m}}).Encode())
 		require.NoError(t, err)

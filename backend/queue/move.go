@@ -122,7 +122,7 @@ func (p *partition) takeOrDeadLetter(r *Receive, take func() []message) (selecte
 func (p *partition) deadLetter(m message) StartedMove {
 	redrive := &p.settings.Redrive
 	p.startMove(m, move{number: p.lastMove + 1, target: redrive.Target, sourceARN: redrive.SourceARN})
-	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID}
+	return StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.MessageID}
 }
 
 // deadLetterIfExhausted moves a message to the dead-letter queue at once, if it was received too often.
@@ -178,7 +178,7 @@ func (p *partition) cancelMove(m message) {
 	p.messages.ReplaceOrInsert(changed)
 	p.digest += changed.digest() - m.digest()
 	if p.settings.FIFO {
-		p.ensureGroup(m.content.group).insert(m.seq)
+		p.ensureGroup(m.content.Group).insert(m.seq)
 	}
 	p.index(changed)
 }
@@ -328,16 +328,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 
 // toMovedAsNew returns a Moved that has only what the producer sent.
 func (m *message) toMovedAsNew() Moved {
-	attributes, system := m.content.encodedAttributes()
-	return Moved{
-		evicted: m.content.evicted,
-		Send: Send{
-			MessageID: m.content.messageID, Body: m.content.body, Attributes: attributes,
-			SystemAttributes: system, SenderID: m.content.senderID,
-			Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
-			SizeBytes: m.content.sizeBytes, Compressed: m.content.compressed,
-		},
-	}
+	return Moved{Content: m.content.get(), evicted: m.content.evicted}
 }
 
 // toMovedWithHistory returns a Moved that also has the time of the send, the receives, the origin and the trail.

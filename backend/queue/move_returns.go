@@ -91,7 +91,7 @@ func (m *message) targetFor(t *TaskState) (Target, bool) {
 		return ParseARN(sourceARN)
 	}
 
-	from, known := OriginOf(sourceARN, m.content.senderID)
+	from, known := OriginOf(sourceARN, m.content.SenderID)
 	return t.policy.targetOf(t.Target, from, known, m.seq)
 }
 

@@ -186,7 +186,7 @@ func (p *partition) stepTask() (started []StartedMove) {
 				return started
 			}
 			p.startMove(m, move{number: p.lastMove + 1, target: target}) // without a source ARN, it arrives as a new message
-			started = append(started, StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.messageID})
+			started = append(started, StartedMove{Number: p.lastMove, Seq: m.seq, MessageID: m.content.MessageID})
 			p.changeTask(func(t *TaskState) { t.creditMilli -= milliPerMove })
 			t = p.runningTask() // changeTask has replaced it by a copy
 			limit--

@@ -370,8 +370,8 @@ func checkOrder(t require.TestingT, p *partition, fifo bool) {
 		var n uint64
 		_, err := fmt.Sscan(string(m.content.body), &n)
 		require.NoError(t, err)
-		require.True(t, !fifo || n > last[m.content.group], "order of the group")
-		last[m.content.group] = n
+		require.True(t, !fifo || n > last[m.content.Group], "order of the group")
+		last[m.content.Group] = n
 		return true
 	})
 }

@@ -71,11 +71,11 @@ func (m *Moved) readByLogOwner() bool { return m.Receives > 0 }
 
 // Message returns the message as a consumer would get it.
 func (m *Moved) Message() Message {
-	return Message{
-		MessageID: m.MessageID, Body: m.Body, Attributes: m.Attributes, SystemAttributes: m.SystemAttributes,
-		SenderID: m.SenderID, Group: m.Group, DedupID: m.DedupID, DataKey: m.DataKey, SentMs: m.SentMs,
-		EarlierReceives: m.Receives, SourceARN: m.SourceARN, SizeBytes: m.reportedSize(),
-	}
+	delivered := m.ToMessage()
+	delivered.SentMs = m.SentMs
+	delivered.EarlierReceives = m.Receives
+	delivered.SourceARN = m.SourceARN
+	return delivered
 }
 
 // arrival is what a partition remembers of the moves from one origin.
@@ -136,8 +136,8 @@ func (p *partition) executeTransfer(c *Command) *Result {
 // storeMoved stores one message of a transfer. If keepDelay is true, the message comes from a backup, and its remaining
 // delay may be longer than the queue now permits.
 func (p *partition) storeMoved(m *Moved, keepDelay bool) {
-	c := &content{}
-	c.set(&m.Send, p.internSender(m.SenderID))
+	c := &storedContent{}
+	c.set(&m.Content, p.internSender(m.SenderID))
 	if m.SourceARN != "" || m.SentMs != 0 {
 		c.history = &history{sentMs: m.SentMs, receives: m.Receives, sourceARN: m.SourceARN}
 	}
@@ -166,8 +166,8 @@ func (p *partition) storeMoved(m *Moved, keepDelay bool) {
 // restoreToLog appends a message from a backup to the partition's message log. The message keeps the time of its send,
 // because seeks and the log's retention use that time. If keepDelay is true, it also keeps its remaining delay.
 func (p *partition) restoreToLog(m *Moved, keepDelay bool) {
-	c := &content{}
-	c.set(&m.Send, p.internSender(m.SenderID))
+	c := &storedContent{}
+	c.set(&m.Content, p.internSender(m.SenderID))
 	// The queue that owns the log should not get a message again that it has read, so its offset moves past the message.
 	// That is possible only if the offset is at the end of the log. Otherwise the queue would also skip unread messages.
 	skipForOwner := m.readByLogOwner() && p.nextLogOffset() == p.log.end()

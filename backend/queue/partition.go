@@ -256,14 +256,14 @@ func (p *partition) advance(nowMs int64) {
 // makeVisible moves the message with the given key from hidden to ready.
 func (p *partition) makeVisible(key timeKey) {
 	m := p.mustGet(key.seq)
-	p.unhide(key, m.content.group)
+	p.unhide(key, m.content.Group)
 	switch {
 	case m.deferred(): // a message with a long delay gets its place in the queue only now (delay.go)
 		p.releaseDeferred(m, noDelay)
 	case p.settings.FIFO:
-		p.reindexGroup(p.groups[m.content.group])
+		p.reindexGroup(p.groups[m.content.Group])
 	default:
-		p.addReady(p.orderKey(&m), m.content.group)
+		p.addReady(p.orderKey(&m), m.content.Group)
 		p.countUnread(&m, 1) // counts it only if it has never been received
 	}
 }

@@ -210,18 +210,6 @@ func (p *partition) receiveFirst(m message, atMs, visibilityMs int64, consumer s
 	return received
 }
 
-// KeepsReservation reports whether no command of the kind takes a visible message from its partition's memory, except
-// by retention. Deletes and visibility changes do not, unless their handles name reserved messages.
-func (k Kind) KeepsReservation() bool {
-	switch k {
-	case KindSend, KindDelete, KindVisibility, KindExpire, KindTransfer, KindFinishMoves, KindReload, KindEvict,
-		KindInline, KindSchedule, KindBill, KindErase:
-		return true
-	default:
-		return false
-	}
-}
-
 // contradictsReservation reports whether c shows that the partition's reservation was not released in an orderly way.
 func (p *partition) contradictsReservation(c *Command) bool {
 	namesReserved := func(h Handle) bool {
@@ -236,7 +224,7 @@ func (p *partition) contradictsReservation(c *Command) bool {
 	case KindVisibility:
 		return slices.ContainsFunc(c.Changes, func(change VisibilityChange) bool { return namesReserved(change.Handle) })
 	default:
-		return !c.isClaim() && !c.Kind.KeepsReservation()
+		return !c.isClaim() && !c.Kind.Has(KeepsReservation)
 	}
 }
 

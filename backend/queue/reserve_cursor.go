@@ -151,7 +151,7 @@ func (p *partition) nextReservable(r *Receive, cursor *Cursor, unapplied int, no
 	ok = true
 	p.ready.AscendGreaterOrEqual(cursor.nextKey(), func(key timeKey) bool {
 		m := p.mustGet(key.seq)
-		ok = m.isReservable() && m.seq > cursor.last.seq && filter.hasKey(m.content.dataKey) && !p.expired(&m, nowMs)
+		ok = m.isReservable() && m.seq > cursor.last.seq && filter.hasKey(m.content.DataKey) && !p.expired(&m, nowMs)
 		next = append(next, m)
 		return ok && len(next) < r.Max
 	})

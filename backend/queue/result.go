@@ -1,8 +1,9 @@
 package queue
 
 import (
-	"bytes"
 	"fmt"
+
+	"chasqui/node/msgpack"
 )
 
 // This file defines the output of the state machine: a Result for each Command. "The sender" is the process that sent
@@ -80,6 +81,7 @@ func (c Code) String() string {
 type Result struct {
 	// Code is the outcome of the whole command. The fields below are empty unless it is OK.
 	Code Code
+	ResultExtras
 	// Sent has one entry for each Send. For KindFetch, see Fetch.
 	Sent []Sent
 	// Messages has the messages that a receive delivers, possibly none.
@@ -115,6 +117,11 @@ type Result struct {
 	Forfeit *Forfeit
 }
 
+// ResultExtras has the tagged fields of a result, each with a row in resultTags. A retry gets them too (session.go).
+type ResultExtras struct{}
+
+var resultTags = msgpack.Tags[ResultExtras]{}
+
 // StartedMove identifies a message that was marked for a move to another queue.
 type StartedMove struct {
 	Number    uint64 // of the move
@@ -137,13 +144,12 @@ type Sent struct {
 
 // Message is a delivered message.
 type Message struct {
-	MessageID [16]byte
+	// Content has a SizeBytes even if the producer gave none, but SizeBytes is not sent to clients.
+	Content
 	// Seq is the sequence number in the partition, from 1, strictly increasing.
 	Seq uint64
 	// Receive is how often the message has been received, this time included. Seq and Receive form its Handle.
-	Receive                            uint32
-	Body, Attributes, SystemAttributes []byte
-	SenderID, Group, DedupID           string
+	Receive uint32
 	// SentMs and FirstReceiveMs are replicated times, in milliseconds since 1970.
 	SentMs, FirstReceiveMs int64
 	// ReceivedMs is the replicated time of the receive, and so is the same for all messages of a result. It is set only on
@@ -155,13 +161,9 @@ type Message struct {
 	// queue that it came from.
 	EarlierReceives uint32
 	SourceARN       string
-	// DataKey is the data key that the message is encrypted with, 0 if it is not.
-	DataKey uint64
 	// LogSeq is set only if a consumer group has copied the message from a message log (log.go). Such a message has two
 	// sequence numbers. LogSeq is the original one, which the producer was told. Seq is that of the copy.
 	LogSeq uint64
-	// SizeBytes is the size of the message as SQS counts it. It is not sent to clients.
-	SizeBytes int
 	// ExpandedBytes is 0 unless the message is compressed. It is then the counted size (message_size.go), so that the
 	// frontend can plan its memory.
 	ExpandedBytes int
@@ -169,17 +171,9 @@ type Message struct {
 	evicted *BodyRef // not nil if the body must still be read from disk; see Evictable
 }
 
-// detach copies the message's bytes into new allocations. Otherwise a message in a session's cached result would keep
-// the whole buffer of a Raft entry or snapshot record in memory.
-func (m *Message) detach() {
-	m.Body = bytes.Clone(m.Body)
-	m.Attributes = bytes.Clone(m.Attributes)
-	m.SystemAttributes = bytes.Clone(m.SystemAttributes)
-}
-
-// size returns the number of bytes in the body and the attributes.
-func (m *Message) size() int64 {
-	return int64(len(m.Body) + len(m.Attributes) + len(m.SystemAttributes))
+var messageTags = msgpack.Tags[Message]{
+	1: msgpack.Tag(func(m *Message) *Extras { return &m.Extras }, extrasCodec),
+	2: msgpack.Tag(func(m *Message) *int64 { return &m.ReturnedMs }, (*msgpack.Fields).Int64),
 }
 
 // Handle returns the handle of this delivery.

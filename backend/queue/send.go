@@ -29,12 +29,12 @@ func (p *partition) send(sends []Send, trail *Trail) *Result {
 	//
 	// A large body points into the buffer of the Raft entry, while a small one is copied. A small message must not keep
 	// that buffer alive through the shared allocation. So in a batch with a large body, it gets an allocation of its own.
-	contents := make([]content, len(sends))
+	contents := make([]storedContent, len(sends))
 	hasLargeBody := slices.ContainsFunc(sends, func(s Send) bool { return s.storedSize() >= borrowBytesMin })
 	for i := range sends {
 		c := &contents[i]
 		if hasLargeBody && sends[i].mayBeCopied() {
-			c = new(content)
+			c = new(storedContent)
 		}
 		if p.settings.exactlyOnce() {
 			result.Sent[i] = p.storeOnce(&sends[i], c, trail)
@@ -46,7 +46,7 @@ func (p *partition) send(sends []Send, trail *Trail) *Result {
 }
 
 // storeOnce is store for a queue that deduplicates. For a duplicate it stores nothing, and returns the original's IDs.
-func (p *partition) storeOnce(s *Send, c *content, trail *Trail) Sent {
+func (p *partition) storeOnce(s *Send, c *storedContent, trail *Trail) Sent {
 	if s.DedupID == "" || (p.settings.FIFO && s.Group == "") {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
@@ -70,14 +70,14 @@ func (p *partition) storeOnce(s *Send, c *content, trail *Trail) Sent {
 
 // store assigns the message a sequence number and stores it. c is empty memory for its content. The message is visible
 // at once unless it has a delay.
-func (p *partition) store(s *Send, c *content, trail *Trail) Sent {
+func (p *partition) store(s *Send, c *storedContent, trail *Trail) Sent {
 	if !p.allowsDelay(s) {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
 	if s.Schedule != "" && p.isScheduleOfOther(s) {
 		return Sent{MessageID: s.MessageID, Code: NotOwner}
 	}
-	c.set(s, p.internSender(s.SenderID))
+	c.set(&s.Content, p.internSender(s.SenderID))
 	if s.Schedule != "" {
 		return p.startSchedule(s, c) // a recurring message (delay_schedule.go)
 	}
@@ -118,7 +118,7 @@ func (p *partition) delayFor(s *Send) int64 {
 
 // newMessage returns a message with the next sequence number, sent at the partition's current time. A message that may
 // wait for very long is marked as deferred, which keeps it apart from the others until it is due (delay.go).
-func (p *partition) newMessage(c *content, delayMs int64) message {
+func (p *partition) newMessage(c *storedContent, delayMs int64) message {
 	p.lastSeq++
 	m := message{seq: p.lastSeq, sentMs: p.clockMs, visibleAtMs: p.clockMs + delayMs, content: c}
 	allowsLongDelays := p.settings.Flow.MaxDelayMs > 0

@@ -44,6 +44,7 @@ type cachedResult struct {
 	seq       uint64
 	partition PartitionID
 	code      Code
+	extras    ResultExtras
 	sent      []Sent
 	codes     []Code
 	// delivered has the handles of the messages that a receive delivered. The messages themselves are in the
@@ -101,7 +102,8 @@ func (c Code) Rejected() bool {
 
 // isReadOnly reports whether a command changes nothing. Such a command may be executed again.
 func (c *Command) isReadOnly() bool {
-	return c.Kind == KindMoveTask && c.MoveTask.Operation == TaskList
+	readsOnly := kinds[c.Kind].readsOnly
+	return readsOnly != nil && readsOnly(c)
 }
 
 // getOrCreate returns the session with this id, and creates it if needed. It returns nil if there are too many
@@ -155,18 +157,21 @@ func (s *session) advanceLowWater(lowWater uint64) {
 // removedBytes returns the size of the messages that are stored only in this result.
 func (r *cachedResult) removedBytes() (bytes int64) {
 	for i := range r.removed {
-		bytes += r.removed[i].size()
+		bytes += int64(r.removed[i].storedSize())
 	}
 	return bytes
 }
 
 // cacheableResult returns the part of the result of c that the session caches.
 func (s *State) cacheableResult(c *Command, result *Result) cachedResult {
-	cached := cachedResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
+	cached := cachedResult{
+		seq: c.Seq, partition: c.Partition, code: result.Code, extras: result.ResultExtras, sent: result.Sent,
+		codes: result.Codes,
+	}
 	if p := s.partitions[c.Partition]; p != nil && p.settings.Delivery == AtMostOnce {
 		cached.removed = slices.Clone(result.Messages)
 		for i := range cached.removed {
-			cached.removed[i].detach() // copies the bytes out of the Raft entry's buffer
+			cached.removed[i].Detach() // copies the bytes out of the Raft entry's buffer
 		}
 	} else if len(result.Messages) > 0 {
 		cached.delivered = make([]Handle, len(result.Messages))
@@ -186,7 +191,9 @@ const migrationClockSkewMs = 5000
 // deleted, received by another consumer, or marked for a move to another queue. If another consumer has received a
 // message of a FIFO group, it also omits the later messages of that group, to keep the group's order.
 func (s *State) replayResult(cached *cachedResult) *Result {
-	result := &Result{Code: cached.code, Sent: cached.sent, Codes: cached.codes, Messages: cached.removed}
+	result := &Result{
+		Code: cached.code, ResultExtras: cached.extras, Sent: cached.sent, Codes: cached.codes, Messages: cached.removed,
+	}
 	if len(cached.delivered) == 0 {
 		return result
 	}
@@ -206,14 +213,14 @@ func (s *State) replayResult(cached *cachedResult) *Result {
 	var lockedGroups []string // FIFO groups of which another consumer may hold a message
 	for _, handle := range cached.delivered {
 		m, ok := s.findAcrossSplits(p, handle.Seq) // also searches the partitions that were split from p
-		if !ok || m.isMoving() || slices.Contains(lockedGroups, m.content.group) {
+		if !ok || m.isMoving() || slices.Contains(lockedGroups, m.content.Group) {
 			continue
 		}
 		stillHeld := m.receives == handle.Receive && m.visibleAtMs >= minDeadlineMs
 		if stillHeld {
 			result.Messages = append(result.Messages, m.toDelivered())
 		} else if p.settings.FIFO {
-			lockedGroups = append(lockedGroups, m.content.group)
+			lockedGroups = append(lockedGroups, m.content.Group)
 		}
 	}
 	return result

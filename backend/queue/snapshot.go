@@ -25,7 +25,7 @@ import (
 //	usage       hour, records as in billing_usage.go
 //	requests    [account, name, payer, action, requests in this hour]; from level 8 on
 //	session     id, low water, last ms
-//	  result    seq, queue, partition, code, sent, codes, [[seq, receive], ...]
+//	  result    seq, queue, partition, code, sent, codes, [[seq, receive], ...] | tagged fields
 //	    removed a message as in a Result
 //	tombstone   queue, partition, dropped ms
 //	log         queue, partition, offset of the first message, latest segment number
@@ -34,7 +34,7 @@ import (
 //	            | latest segment number | last migration, splits, last seq at the last split
 //	  message   see snapshot_message.go
 //	  header    a message with a reference in the place of its body (spill_body.go); from level 10 on
-//	  dedup     seq, sent ms, message id, group, dedup id | checksum of the group
+//	  dedup     seq, sent ms, message id, group, dedup id | tagged fields
 //	  attempt   id, received ms, visible at ms, [[seq, receive], ...]
 //	  fetched   id, until ms, whether it is standalone (source_ids.go); from level 8 on
 //	  move      number, seq, target's account, target's name, source ARN
@@ -296,36 +296,44 @@ func (f *versionFloors) write(out *chunkWriter) {
 	}
 }
 
+// cachedResultValues is the number of values in a recordCachedResult without tagged fields.
+const cachedResultValues = 7
+
 func (s *capturedSession) write(out *chunkWriter) {
 	out.encode(recordSession, 3, func(w *msgpack.Writer) {
 		w.Uint64(s.id)
 		w.Uint64(s.lowWater)
 		w.Int64(s.lastMs)
 	})
-	s.results.Ascend(func(cached cachedResult) bool {
-		out.encode(recordCachedResult, 7, func(w *msgpack.Writer) {
+	for cached := range s.results.Ascend {
+		values := cachedResultValues
+		if cached.extras != (ResultExtras{}) {
+			values++
+		}
+		out.encode(recordCachedResult, values, func(w *msgpack.Writer) {
 			w.Uint64(cached.seq)
 			cached.partition.encode(w)
 			w.Uint64(uint64(cached.code))
 			encodeSent(w, cached.sent)
 			encodeCodes(w, cached.codes)
 			encodeHandles(w, cached.delivered)
+			if values > cachedResultValues {
+				w.Tagged(resultTags, new(cached.extras))
+			}
 		})
 		for i := range cached.removed {
 			out.encode(recordRemovedMessage, 1, cached.removed[i].encode)
 		}
-		return true
-	})
+	}
 }
 
 // write adds the partition with all its records. If onDisk is true, the slot has the closed segments on disk, and the
 // snapshot gets only references to them.
 func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 	p.writePartitionRecord(out)
-	p.messages.Ascend(func(m message) bool {
-		out.encode(m.recordKind(), m.recordValues(), m.encode)
-		return true
-	})
+	for m := range p.messages.Ascend {
+		out.encode(m.recordKind(), m.form().values, m.encode)
+	}
 	p.writeDedupAndAttempts(out)
 	p.sourceIDs.write(out)
 	p.writeMoves(out)
@@ -339,10 +347,9 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 	}
 	if p.fairness.loads.Len() > 0 { // first the load of all messages, and then that of each message group
 		p.writeLoad(out, tenantLoad{inFlight: p.fairness.inFlight, processingTime: p.fairness.processingTime})
-		p.fairness.loads.Ascend(func(l tenantLoad) bool {
+		for l := range p.fairness.loads.Ascend {
 			p.writeLoad(out, l)
-			return true
-		})
+		}
 	}
 	p.writeSegments(out, onDisk)
 	for i := range p.schedules {
@@ -421,13 +428,14 @@ func (p *partitionState) writePartitionRecord(out *chunkWriter) {
 	})
 }
 
-// dedupValues is the number of values in a recordDedup without the checksum of a group.
+// dedupValues is the number of values in a recordDedup without tagged fields.
 const dedupValues = 5
 
 func (p *partitionState) writeDedupAndAttempts(out *chunkWriter) {
-	p.dedup.entries.Ascend(func(entry dedupEntry) bool {
+	var entry dedupEntry // dedupTags moves it to the heap, so all entries share the variable
+	for entry = range p.dedup.entries.Ascend {
 		values := dedupValues
-		if entry.groupSum != 0 {
+		if dedupTags.AnySet(&entry) {
 			values++
 		}
 		out.encode(recordDedup, values, func(w *msgpack.Writer) {
@@ -436,26 +444,24 @@ func (p *partitionState) writeDedupAndAttempts(out *chunkWriter) {
 			w.Bytes(entry.messageID[:])
 			w.String(entry.key.group)
 			w.String(entry.key.id)
-			if entry.groupSum != 0 {
-				w.Uint64(uint64(entry.groupSum))
+			if values > dedupValues {
+				w.Tagged(dedupTags, &entry)
 			}
 		})
-		return true
-	})
-	p.attempts.entries.Ascend(func(a attempt) bool {
+	}
+	for a := range p.attempts.entries.Ascend {
 		out.encode(recordAttempt, 4, func(w *msgpack.Writer) {
 			w.String(a.id)
 			w.Int64(a.receivedMs)
 			w.Int64(a.visibleAtMs)
 			encodeHandles(w, a.delivered)
 		})
-		return true
-	})
+	}
 }
 
 // writeMoves adds the unfinished moves to other queues, and then the latest move from each other partition.
 func (p *partitionState) writeMoves(out *chunkWriter) {
-	p.moves.Ascend(func(m move) bool {
+	for m := range p.moves.Ascend {
 		values := moveRecordValues
 		if m.taken != nil {
 			values++
@@ -470,8 +476,7 @@ func (p *partitionState) writeMoves(out *chunkWriter) {
 				w.Value(m.taken)
 			}
 		})
-		return true
-	})
+	}
 	for _, id := range slices.SortedFunc(maps.Keys(p.lastMoveByOrigin), PartitionID.Compare) {
 		out.encode(recordArrival, 4, func(w *msgpack.Writer) {
 			id.encode(w)

@@ -3,29 +3,15 @@ package queue
 import "chasqui/node/msgpack"
 
 // This file encodes and decodes one stored message as a record. Snapshots use this format, and so do segments (batches
-// of messages on disk). The caller writes the array header and the record's kind. The values are:
+// of messages on disk). The caller writes the array header and the record's kind. Values after "|" are optional
+// (codec_forms.go):
 //
-//	section   present                          values
-//	message   always                           seq, sent ms, visible at ms, first receive ms, last receive ms,
-//	                                           receives, message id, body, attributes, system attributes, sender id,
-//	                                           group, dedup id
-//	history   if content.history is set        original sent ms, earlier receives, source ARN
-//	key       if encrypted, or size follows    data key (0 if it is not encrypted)
-//	size      if content.sizeBytes is set      size as SQS counts it, with compressedBit
+//	seq, sent ms, visible at ms, first receive ms, last receive ms, receives,
+//	message id, body, attributes, system attributes, sender id, group, dedup id
+//	| original sent ms, earlier receives, source ARN | data key | size, with compressedBit
+//	| sequence number in a message log | trail | the tagged fields of Extras
 //
-// The decoder infers from the number of values which optional sections are present. A message that was copied from a
-// message log has all sections, and then its sequence number in the log. Its "original sent ms" is when it was sent to
-// the log. A message with a trail has all these values, even those that are zero, and then its trail.
-
-// The number of values in each section. keyValues, for the data key, is in codec_result.go. loggedRecordValues is the
-// total for a message from a message log.
-const (
-	messageRecordValues = 13
-	historyRecordValues = 3
-	sizeValues          = 1
-	loggedRecordValues  = messageRecordValues + historyRecordValues + keyValues + sizeValues + 1
-	trailedRecordValues = loggedRecordValues + 1
-)
+// For a message that was copied from a message log, "original sent ms" is when it was sent to the log.
 
 // recordKind returns recordHeader if the message's body is on disk, and otherwise recordMessage. A header record has a
 // reference in the place of the body.
@@ -36,27 +22,6 @@ func (m *message) recordKind() uint64 {
 	return recordMessage
 }
 
-// recordValues returns how many values encode writes.
-func (m *message) recordValues() int {
-	values := messageRecordValues
-	if m.trail != nil {
-		return trailedRecordValues
-	}
-	if m.content.fromLog != nil {
-		return loggedRecordValues
-	}
-	if m.content.history != nil {
-		values += historyRecordValues
-	}
-	switch {
-	case m.content.sizeBytes != 0:
-		values += keyValues + sizeValues
-	case m.content.dataKey != 0:
-		values += keyValues
-	}
-	return values
-}
-
 // encode writes the values of the message's record.
 func (m *message) encode(w *msgpack.Writer) {
 	w.Uint64(m.seq)
@@ -65,46 +30,43 @@ func (m *message) encode(w *msgpack.Writer) {
 	w.Int64(m.firstReceiveMs)
 	w.Int64(m.lastReceiveMs)
 	w.Uint64(uint64(m.receives))
-	w.Bytes(m.content.messageID[:])
-	m.content.writeBody(w)
-	w.String(m.content.senderID)
-	w.String(m.content.group)
-	w.String(m.content.dedupID)
-	if m.content.fromLog != nil || m.trail != nil {
-		m.encodeAllSections(w)
-		return
-	}
-	if o := m.content.history; o != nil {
-		w.Int64(o.sentMs)
-		w.Uint64(uint64(o.receives))
-		w.String(o.sourceARN)
-	}
-	if m.content.dataKey != 0 || m.content.sizeBytes != 0 {
-		w.Uint64(m.content.dataKey)
-	}
-	if m.content.sizeBytes != 0 {
-		w.Uint64(encodeSize(m.content.sizeBytes, m.content.compressed))
-	}
-}
+	c := m.content
+	w.Bytes(c.MessageID[:])
+	c.writeBody(w)
+	c.encodeNames(w)
 
-// encodeAllSections writes the optional sections of a message that comes from a message log or has a trail.
-func (m *message) encodeAllSections(w *msgpack.Writer) {
 	var earlier history
 	var logSeq uint64
-	if l := m.content.fromLog; l != nil {
-		earlier.sentMs = l.sentMs
-		logSeq = l.seq
-	} else if m.content.history != nil {
-		earlier = *m.content.history
+	if inLog := c.fromLog(); inLog != nil {
+		earlier.sentMs = inLog.sentMs
+		logSeq = inLog.seq
+	} else if c.history != nil {
+		earlier = *c.history
 	}
-	w.Int64(earlier.sentMs)
-	w.Uint64(uint64(earlier.receives))
-	w.String(earlier.sourceARN)
-	w.Uint64(m.content.dataKey)
-	w.Uint64(encodeSize(m.content.sizeBytes, m.content.compressed))
-	w.Uint64(logSeq)
-	if m.trail != nil {
-		w.Value(m.trail)
+	form := m.form()
+	if form.has(withOrigin) {
+		w.Int64(earlier.sentMs)
+		w.Uint64(uint64(earlier.receives))
+		w.String(earlier.sourceARN)
+	}
+	if form.has(withKey) {
+		w.Uint64(c.DataKey)
+	}
+	if form.has(withSize) {
+		c.encodeSize(w)
+	}
+	if form.has(withLogSeq) {
+		w.Uint64(logSeq)
+	}
+	if form.has(withTrail) {
+		trail := m.trail
+		if trail == nil {
+			trail = &Trail{}
+		}
+		w.Value(trail)
+	}
+	if form.has(withTags) {
+		w.Tagged(extrasTags, &c.rare.extras)
 	}
 }
 
@@ -124,31 +86,6 @@ func (p *partition) decodeRecord(r *msgpack.Reader) message {
 	return p.decodeMessage(r, kind, values)
 }
 
-// recordSections says which optional sections a message's record has.
-type recordSections struct{ history, key, size, logSeq, trail bool }
-
-// sectionsOf infers the optional sections from the number of values in a record. It fails r if no combination fits.
-func sectionsOf(r *msgpack.Reader, values int) (has recordSections) {
-	if values == trailedRecordValues {
-		return recordSections{history: true, key: true, size: true, logSeq: true, trail: true}
-	}
-	has.logSeq = values == loggedRecordValues
-	has.history = values >= messageRecordValues+historyRecordValues
-	rest := values // the first section, the data key and the size
-	if has.history {
-		rest -= historyRecordValues
-	}
-	if has.logSeq {
-		rest--
-	}
-	if rest < messageRecordValues || rest > messageRecordValues+keyValues+sizeValues {
-		r.Fail("message with %d values", rest)
-	}
-	has.key = rest > messageRecordValues
-	has.size = rest > messageRecordValues+keyValues
-	return has
-}
-
 // bodySpan says where the encoded body and attributes of a record are in a reader's input. A reader knows only how many
 // bytes it has left, so the span has the bytes left before the body was read, and afterwards.
 type bodySpan struct{ leftBefore, leftAfter int }
@@ -163,16 +100,19 @@ func (p *partition) decodeShared(r *msgpack.Reader, kind uint64, values int) (m 
 	if kind != recordMessage && kind != recordHeader {
 		r.Fail("a record of kind %d in a segment", kind)
 	}
-	has := sectionsOf(r, values)
+	form, ok := storedForms.ofLength(values)
+	if !ok {
+		r.Fail("message with %d values", values)
+	}
 
 	m = message{
 		seq: r.Uint64(), sentMs: r.Int64(), visibleAtMs: r.Int64(),
 		firstReceiveMs: r.Int64(), lastReceiveMs: r.Int64(), receives: r.Uint32(),
 	}
-	var s Send
+	var s Content
 	r.BytesInto(s.MessageID[:])
 	body.leftBefore = r.Len()
-	s.Body, s.Attributes, s.SystemAttributes = readBody(r)
+	s.decodeBody(r)
 	body.leftAfter = r.Len()
 	var evicted *BodyRef
 	if kind == recordHeader {
@@ -182,41 +122,42 @@ func (p *partition) decodeShared(r *msgpack.Reader, kind uint64, values int) (m 
 			r.Fail("message %d has a damaged reference", m.seq)
 		}
 	}
-	s.SenderID = r.String(NameBytesMax)
-	s.Group = r.String(NameBytesMax)
-	s.DedupID = r.String(NameBytesMax)
+	s.decodeNames(r)
 
 	var earlier *history
-	if has.history {
+	if form.has(withOrigin) {
 		earlier = &history{sentMs: r.Int64(), receives: r.Uint32(), sourceARN: r.String(NameBytesMax)}
 	}
-	if has.key {
+	if form.has(withKey) {
 		s.DataKey = r.Uint64()
 	}
-	if has.size {
-		s.SizeBytes, s.Compressed = decodeSize(r.Uint32())
+	if form.has(withSize) {
+		s.decodeSize(r)
 	}
-	var inLog *logIdentity
-	if has.logSeq {
+	var inLog logIdentity
+	if form.has(withLogSeq) {
 		switch logSeq := r.Uint64(); {
-		case logSeq != 0: // the section history then only carries the time of the send to the log
-			inLog = &logIdentity{seq: logSeq, sentMs: earlier.sentMs}
+		case logSeq != 0: // the section of the origin then only carries the time of the send to the log
+			inLog = logIdentity{seq: logSeq, sentMs: earlier.sentMs}
 			earlier = nil
 		case *earlier == history{}:
 			earlier = nil
 		}
 	}
-	if has.trail {
+	if form.has(withTrail) {
 		trail := &Trail{}
 		r.Value(trail)
 		m.trail = p.internTrail(*trail)
 	}
+	if form.has(withTags) {
+		s.Extras = r.TaggedValue(extrasTags)
+	}
 
 	if r.Err() == nil {
-		m.content = &content{}
+		m.content = &storedContent{}
 		m.content.set(&s, p.internSender(s.SenderID))
 		m.content.history = earlier
-		m.content.fromLog = inLog
+		m.content.setFromLog(inLog)
 		m.content.evicted = evicted
 	}
 	return m, body

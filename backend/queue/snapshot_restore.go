@@ -17,7 +17,7 @@ import (
 // and checks r.Err before it uses the values. It reports an invalid record with r.Fail.
 
 // recordValuesMax bounds the number of values in a record.
-const recordValuesMax = trailedRecordValues + 1
+const recordValuesMax = storedValuesMax + 1
 
 // recordBytesMax bounds one record of a snapshot; the largest is a message.
 const recordBytesMax = BodyBytesMax + AttributesBytesMax + SystemAttributesBytesMax + 8<<10
@@ -114,8 +114,8 @@ func (rs *restorer) readRecord(data []byte) error {
 		expect(3)
 		rs.readSession(&r)
 	case recordCachedResult:
-		expect(7)
-		rs.readCachedResult(&r)
+		expect(cachedResultValues, cachedResultValues+1)
+		rs.readCachedResult(&r, values)
 	case recordTombstone:
 		expect(3)
 		id := decodePartitionID(&r)
@@ -301,11 +301,14 @@ func (rs *restorer) readSession(r *msgpack.Reader) {
 	rs.state.sessions[rs.sessionID] = rs.session
 }
 
-func (rs *restorer) readCachedResult(r *msgpack.Reader) {
+func (rs *restorer) readCachedResult(r *msgpack.Reader, values int) {
 	seq := r.Uint64()
 	cached := cachedResult{
 		seq: seq, partition: decodePartitionID(r), code: decodeCode(r),
 		sent: decodeSent(r), codes: decodeCodes(r), delivered: decodeHandles(r),
+	}
+	if values > cachedResultValues {
+		cached.extras = r.TaggedValue(resultTags)
 	}
 	switch {
 	case r.Err() != nil:
@@ -329,10 +332,10 @@ func (rs *restorer) readRemovedMessage(r *msgpack.Reader) {
 	case rs.cached == nil || len(rs.cached.delivered) > 0 || len(rs.cached.removed) >= BatchMax:
 		r.Fail("message %d taken by no receive, or by one of %d messages", m.Seq, BatchMax)
 	default:
-		m.detach()
+		m.Detach()
 		rs.cached.removed = append(rs.cached.removed, m)
 		rs.session.results.ReplaceOrInsert(*rs.cached)
-		rs.session.removedBytes += m.size()
+		rs.session.removedBytes += int64(m.storedSize())
 	}
 }
 
@@ -397,7 +400,7 @@ func (rs *restorer) readDedup(r *msgpack.Reader, values int) {
 	r.BytesInto(entry.messageID[:])
 	entry.key = dedupKey{group: r.String(NameBytesMax), id: r.String(NameBytesMax)}
 	if values > dedupValues {
-		entry.groupSum = r.Uint32()
+		r.Tagged(dedupTags, &entry)
 	}
 	switch {
 	case r.Err() != nil:

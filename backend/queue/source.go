@@ -196,8 +196,8 @@ func (f *Fetch) newIDs() int {
 
 // storeFetched stores a message of the source, and returns its sequence number.
 func (p *partition) storeFetched(m *Fetched) uint64 {
-	c := &content{}
-	c.set(&m.Send, p.internSender(m.SenderID))
+	c := &storedContent{}
+	c.set(&m.Content, p.internSender(m.SenderID))
 	if m.SentMs != 0 || m.SourceARN != "" {
 		c.history = &history{sentMs: cmp.Or(m.SentMs, p.clockMs), sourceARN: m.SourceARN}
 	}

@@ -53,7 +53,7 @@ func (w *sourceWaiters) add(m *message) {
 	}
 	w.count++
 	w.memory += messageCost.memory + int64(m.content.size())
-	key := dedupKey{group: m.content.group, id: m.content.dedupID}
+	key := dedupKey{group: m.content.Group, id: m.content.DedupID}
 	w.groups[key.group] = append(w.groups[key.group], m.seq)
 	w.ids[key] = append(w.ids[key], m.seq)
 }
@@ -61,8 +61,8 @@ func (w *sourceWaiters) add(m *message) {
 func (w *sourceWaiters) remove(m *message) {
 	w.count--
 	w.memory -= messageCost.memory + int64(m.content.size())
-	removeSeq(w.groups, m.content.group, m.seq)
-	removeSeq(w.ids, dedupKey{group: m.content.group, id: m.content.dedupID}, m.seq)
+	removeSeq(w.groups, m.content.Group, m.seq)
+	removeSeq(w.ids, dedupKey{group: m.content.Group, id: m.content.DedupID}, m.seq)
 }
 
 // removeSeq removes seq from the list from[key], and deletes the key if the list is then empty. seq is nearly always
@@ -104,7 +104,7 @@ func (p *partition) releaseGroup(released *ReleasedGroup, delayMs int64) {
 
 // releaseWaiter ends the wait of message m. It stays delayed until delayMs after its send.
 func (p *partition) releaseWaiter(m message, delayMs int64) {
-	p.unhide(m.timeKey(), m.content.group)
+	p.unhide(m.timeKey(), m.content.Group)
 	p.releaseDeferred(m, delayMs)
 }
 

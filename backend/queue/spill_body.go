@@ -35,24 +35,20 @@ func bodySum(id [16]byte, data []byte) uint64 { return mix(xxhash.Sum64(id[:]), 
 // the segment.
 func newBodyRef(segment SegmentID, offset int, id [16]byte, data []byte) *BodyRef {
 	r := msgpack.NewReader(data)
-	body, attributes, system := readBody(&r)
+	var c Content
+	c.decodeBody(&r)
 	return &BodyRef{
 		Segment:    segment,
 		Offset:     uint32(offset),
 		Length:     uint32(len(data)),
-		size:       uint32(len(body) + len(attributes) + len(system)),
-		systemSize: uint32(len(system)),
+		size:       uint32(c.storedSize()),
+		systemSize: uint32(len(c.SystemAttributes)),
 		sum:        bodySum(id, data),
 	}
 }
 
-// readBody reads the three values that writeBody wrote.
-func readBody(r *msgpack.Reader) (body, attributes, system []byte) {
-	return r.Bytes(BodyBytesMax), r.Bytes(AttributesBytesMax), r.Bytes(SystemAttributesBytesMax)
-}
-
 // writeBody writes the body, the attributes and the system attributes, or the reference in their place.
-func (c *content) writeBody(w *msgpack.Writer) {
+func (c *storedContent) writeBody(w *msgpack.Writer) {
 	if c.evicted != nil {
 		c.evicted.write(w)
 		return
@@ -120,28 +116,24 @@ type Evictable interface {
 func (m *Message) BodyRef() *BodyRef { return m.evicted }
 
 // SetBody implements Evictable.
-func (m *Message) SetBody(data []byte) bool {
-	if bodySum(m.MessageID, data) != m.evicted.sum {
-		return false
-	}
-	r := msgpack.NewReader(data)
-	m.Body, m.Attributes, m.SystemAttributes = readBody(&r)
-	m.evicted = nil
-	return true
-}
+func (m *Message) SetBody(data []byte) bool { return m.resolve(&m.evicted, data) }
 
 // BodyRef implements Evictable.
 func (m *PendingMove) BodyRef() *BodyRef { return m.Moved.evicted }
 
 // SetBody implements Evictable.
-func (m *PendingMove) SetBody(data []byte) bool {
-	read := Message{MessageID: m.Moved.MessageID, evicted: m.Moved.evicted}
-	ok := read.SetBody(data)
-	m.Moved.Body = read.Body
-	m.Moved.Attributes = read.Attributes
-	m.Moved.SystemAttributes = read.SystemAttributes
-	m.Moved.evicted = read.evicted
-	return ok
+func (m *PendingMove) SetBody(data []byte) bool { return m.Moved.resolve(&m.Moved.evicted, data) }
+
+// resolve gives c the bytes that a reference points to, and clears the reference. It returns false if the checksum of
+// the bytes is wrong.
+func (c *Content) resolve(ref **BodyRef, data []byte) bool {
+	if bodySum(c.MessageID, data) != (*ref).sum {
+		return false
+	}
+	r := msgpack.NewReader(data)
+	c.decodeBody(&r)
+	*ref = nil
+	return true
 }
 
 // mustBeRead panics unless b is nil. Encoders call it, because a message that is sent without its body would be lost.
@@ -165,9 +157,9 @@ func headersOf(id SegmentID, records []byte) ([]byte, error) {
 		}
 		if kind == recordMessage { // the record has its body
 			start, end := body.offsetsIn(records)
-			m.content.evicted = newBodyRef(id, start, m.content.messageID, records[start:end])
+			m.content.evicted = newBodyRef(id, start, m.content.MessageID, records[start:end])
 		}
-		w.ArrayLen(m.recordValues() + 1)
+		w.ArrayLen(m.form().values + 1)
 		w.Uint64(recordHeader)
 		m.encode(&w)
 	}

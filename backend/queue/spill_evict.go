@@ -289,7 +289,7 @@ func (p *partition) evict(messages []message) []uint64 {
 		offset := len(w.Body())
 		c := *m.content
 		c.writeBody(&w)
-		c.evicted = newBodyRef(id, offset, c.messageID, w.Body()[offset:])
+		c.evicted = newBodyRef(id, offset, c.MessageID, w.Body()[offset:])
 		c.body = nil
 		c.attributes = nil
 		c.extent = nil
@@ -307,7 +307,7 @@ func (p *partition) evict(messages []message) []uint64 {
 
 // replaceContent gives the resident message seq the content c, which differs only in where the body is. It returns the
 // changed message.
-func (p *partition) replaceContent(seq uint64, c *content) message {
+func (p *partition) replaceContent(seq uint64, c *storedContent) message {
 	old := p.mustGet(seq)
 	changed := old
 	changed.content = c
@@ -333,7 +333,7 @@ func (p *partition) inline(c *Inline) *Result {
 			continue
 		}
 		withBody := *m.content
-		withBody.setBody(decoded.Body, decoded.Attributes, decoded.SystemAttributes)
+		withBody.setBody(&decoded.Content)
 		withBody.detach()
 		p.replaceContent(m.seq, &withBody)
 		result.InlinedSeqs = append(result.InlinedSeqs, m.seq)

@@ -186,7 +186,7 @@ func TestSegmentsOfLargeMessagesAreReloadedTogether(t *testing.T) {
 }
 
 func TestAHeaderAllocatesNothingForItsBody(t *testing.T) {
-	header := content{evicted: &BodyRef{size: 64 << 10}}
+	header := storedContent{evicted: &BodyRef{size: 64 << 10}}
 	require.Zero(t, testing.AllocsPerRun(10, header.detach))
 }
 

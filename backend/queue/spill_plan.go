@@ -315,7 +315,7 @@ func (plan *memoryPlan) spillTenants() {
 	planned := map[*tenant]bool{}
 	scanned := 0
 	visit := func(m message) bool {
-		t := p.tenants[m.content.group]
+		t := p.tenants[m.content.Group]
 		if t != nil && !planned[t] && plan.worthASpill(t.ready.Len()) {
 			planned[t] = true
 			plan.spillTenant(t)

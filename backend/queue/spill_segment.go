@@ -164,7 +164,7 @@ func (seg *segment) hasSpaceFor(m *message, limit int) bool {
 		return true
 	}
 	used := len(seg.records)
-	if m.content.compressed && m.content.evicted == nil { // a reload must not bring more than that into the budget
+	if m.content.Compressed && m.content.evicted == nil { // a reload must not bring more than that into the budget
 		used = max(used, int(seg.bytes))
 	}
 	return seg.messages < limit && used+m.content.size() <= segmentBytesMax
@@ -178,7 +178,7 @@ func (seg *segment) add(m *message, retentionStartMs int64) {
 	}
 	var w msgpack.Writer
 	w.Reset(seg.records)
-	w.ArrayLen(m.recordValues() + 1) // the first value is the record's kind
+	w.ArrayLen(m.form().values + 1) // the first value is the record's kind
 	w.Uint64(m.recordKind())
 	m.encode(&w)
 	if m.content.evicted != nil {

@@ -96,7 +96,7 @@ func (s *pastSettings) applyDelays(m *message) {
 	for _, change := range s.delays {
 		sentBeforeChange := m.seq <= change.lastSeq
 		delayedAtChange := sentBeforeChange && m.hidden(change.atMs)
-		if delayedAtChange && m.content.fromLog == nil { // copies from a message log keep their delay
+		if delayedAtChange && m.content.fromLog() == nil { // copies from a message log keep their delay
 			m.visibleAtMs = m.sentMs + change.delayMs
 		}
 	}

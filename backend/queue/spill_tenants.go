@@ -94,7 +94,7 @@ func (p *partition) spillTenant(c *Spill) *Result {
 	if len(spilled) == 0 {
 		return &Result{}
 	}
-	seg := segment{details: &segmentDetails{tenant: spilled[0].content.group, first: spilled[0].timeKey()}}
+	seg := segment{details: &segmentDetails{tenant: spilled[0].content.Group, first: spilled[0].timeKey()}}
 	sortBySeq(spilled)
 	for i := range spilled {
 		seg.add(&spilled[i], p.retentionStartMs(&spilled[i]))

@@ -231,7 +231,8 @@ func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 	p := l.machine.partitions[PartitionID{Queue: 1}]
 	for i, group := range []string{"g", "g", "other", "g"} {
 		p.lastSeq++
-		p.add(&message{seq: p.lastSeq, sentMs: 1, visibleAtMs: 1, receives: uint32(i % 2), content: &content{group: group}})
+		p.add(&message{seq: p.lastSeq, sentMs: 1, visibleAtMs: 1, receives: uint32(i % 2),
+			content: &storedContent{Group: group}})
 	}
 	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
 	require.Equal(t, 1, p.spilledMain.messages)

@@ -220,7 +220,7 @@ func (p *partition) splitDedup(child *partition, layout *Layout) {
 func (p *partition) splitMessages(child *partition, layout *Layout) {
 	var leaving []message
 	p.messages.Ascend(func(m message) bool {
-		if layout.Of(m.content.group) == child.id.Partition {
+		if layout.Of(m.content.Group) == child.id.Partition {
 			leaving = append(leaving, m)
 		}
 		return true

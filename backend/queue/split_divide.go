@@ -74,7 +74,7 @@ func (p *partition) divide(seg *segment, records []byte) (*division, error) {
 	layout := p.nextLayout()
 	d := &division{}
 	err := p.eachRecord(records, func(index int, m *message) {
-		home := layout.Of(m.content.group)
+		home := layout.Of(m.content.Group)
 		removed := seg.removed.has(index)
 		if home != layout.Partitions-1 {
 			leftEarlier := removed && home != p.id.Partition

@@ -104,7 +104,7 @@ func (p *partitionState) isOfOtherHalf(m *message) bool {
 	if !p.settings.FIFO || p.splitsProcessed == 0 {
 		return false
 	}
-	return p.settings.layout(int(p.splitsProcessed)).Of(m.content.group) != p.id.Partition
+	return p.settings.layout(int(p.splitsProcessed)).Of(m.content.Group) != p.id.Partition
 }
 
 // addPins returns the sum (sign 1) or the difference (sign -1) of pins and changes, with one pin for each body segment.

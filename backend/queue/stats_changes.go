@@ -144,7 +144,7 @@ func (s *State) HasDeadLetters(id uint64) bool {
 		// The dead letter of a subscription has no source ARN, and is recognised by its sender ID. But the message keeps that
 		// ID if a move task takes it from the dead-letter queue to an ordinary queue. So the ID is proof only if no move has
 		// ever arrived in this partition.
-		_, ofSubscription := OriginOf(oldest.content.sourceARN(), oldest.content.senderID)
+		_, ofSubscription := OriginOf(oldest.content.sourceARN(), oldest.content.SenderID)
 		return ofSubscription && len(p.lastMoveByOrigin) == 0
 	}
 	return false

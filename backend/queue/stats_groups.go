@@ -182,7 +182,7 @@ func (p *partition) timedOutByGroup(nowMs int64) map[string]int {
 			return false
 		}
 		if key.grouped && !key.neverReceived {
-			timedOut[p.mustGet(key.seq).content.group]++
+			timedOut[p.mustGet(key.seq).content.Group]++
 		}
 		scanned++
 		return scanned < groupStatsScanMax

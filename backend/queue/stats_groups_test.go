@@ -38,7 +38,7 @@ func TestGroupsAmongMany(t *testing.T) {
 		q.fill(groupStatsScanMax/2, groupStatsScanMax/4)
 		p := q.machine.partitions[id]
 		for i, visibleAtMs := range []int64{90_000, 1, 1} { // blocked for longer than all others
-			m := message{seq: p.lastSeq + 1, sentMs: 1, visibleAtMs: visibleAtMs, content: &content{group: "last"}}
+			m := message{seq: p.lastSeq + 1, sentMs: 1, visibleAtMs: visibleAtMs, content: &storedContent{Group: "last"}}
 			if i == 0 {
 				m.firstReceiveMs, m.lastReceiveMs, m.receives = 1, 1, 1
 			}

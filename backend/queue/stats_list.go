@@ -375,8 +375,8 @@ func (s *State) effectiveRetentionMs(p *partition) int64 {
 	}
 	logMs := s.listablePartition(p.log.id).settings.Log.RetentionMs
 	oldest, hasLoaded := p.messages.Min()
-	if hasLoaded && oldest.content.fromLog != nil {
-		readerMs += max(0, oldest.sentMs-oldest.content.fromLog.sentMs) // the time from its send until it was loaded
+	if hasLoaded && oldest.content.fromLog() != nil {
+		readerMs += max(0, oldest.sentMs-oldest.content.fromLog().sentMs) // the time from its send until it was loaded
 	}
 	unreadInLog := p.lag() > 0
 	switch {

@@ -344,7 +344,7 @@ func (t *Table) Intercept(op replication.Operation) {
 // revokingCommand decodes a command if it could take a reserved message.
 func revokingCommand(data []byte) (command queue.Command, revokes bool) {
 	kind := queue.KindOf(data)
-	if kind.KeepsReservation() && kind != queue.KindDelete {
+	if kind.Has(queue.KeepsReservation) && kind != queue.KindDelete {
 		return command, false
 	}
 	command, err := queue.DecodeCommand(data)

@@ -15,13 +15,13 @@ import (
 
 // budgetKind classifies a command for package budget. It does not decode a send, which is the common case.
 func budgetKind(request *backend.Execute) budget.Kind {
-	switch request.Kind {
-	case queue.KindSend:
+	switch {
+	case request.Kind.Has(queue.AddsNoMessages):
+		return budget.None
+	case request.Kind == queue.KindSend:
 		return budget.Send
-	case queue.KindFetch, queue.KindTransfer, queue.KindImport:
-		return internalBudgetKind(request)
 	}
-	return budget.None // the command adds no messages
+	return internalBudgetKind(request)
 }
 
 // internalBudgetKind classifies the commands with which chasqui itself adds messages.

@@ -258,20 +258,19 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 
 // mayExecute reports whether a peer's role allows it to send a kind of command.
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
-	switch kind {
-	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip, queue.KindReload,
-		queue.KindEvict, queue.KindInline, queue.KindOpenGap, queue.KindShortenGap, queue.KindReserve:
-		return false // only the slot's own leader proposes these
-	case queue.KindImport: // the data of a migrating partition
-		return peer.Has("backend")
-	case queue.KindBill:
+	switch kind.Senders() {
+	case queue.Clients:
+		return peer.Role != "backend"
+	case queue.Frontends:
 		return peer.Has("frontend")
-	case queue.KindPauseMoves: // the start of a backup
+	case queue.Backends:
+		return peer.Has("backend")
+	case queue.Operators:
 		return peer.Has("operator")
-	case queue.KindTransfer, queue.KindConfigure: // backend hosts need these to move dead letters
+	case queue.Anyone:
 		return true
 	}
-	return peer.Role != "backend" // a backend host must not act as a client
+	return false
 }
 
 // hasUnknownVersion reports whether a command has settings whose version is too far ahead of the catalog's. A partition

@@ -89,8 +89,7 @@ func (s *Server) mayForward(peer rpc.Peer, request *backend.Execute) bool {
 	kind := queue.KindOf(request.Command)
 	// The peer is zero if the server does not authenticate its callers.
 	isMember := peer == rpc.Peer{} || slices.Contains(s.hostsOf(request.Slot), peer.ID)
-	isForwardable := kind == queue.KindReceive || kind == queue.KindVisibility || kind == queue.KindPurge
-	return isMember && isForwardable
+	return isMember && kind.Has(queue.Forwardable)
 }
 
 // placedMember returns the Member of a slot, and starts it if needed. It returns an error if no member runs and the

@@ -77,7 +77,7 @@ func (m *rateLimits) refund(request *backend.Execute, now time.Time) {
 func (m *rateLimits) charge(request *backend.Execute, messages []queue.Message, now time.Time) {
 	size := 0
 	for i := range messages {
-		size += max(len(messages[i].Body), messages[i].SizeBytes) // the body may be compressed, or still on disk
+		size += max(len(messages[i].Body), int(messages[i].SizeBytes)) // the body may be compressed, or still on disk
 	}
 	// The cost is one unit for the request, plus one for each 64 KiB. allow has already counted the unit for the request.
 	m.meterFor(request, now).Charge(now, meter.Cost(size)-1)

@@ -137,7 +137,7 @@ func (s *Slot) afterMigrationStep() {
 // Failed can start a move too, but the task finds that move on its next timer tick.
 func mayStartMove(c *queue.Command) bool {
 	startsTask := c.Kind == queue.KindMoveTask && c.MoveTask != nil && c.MoveTask.Operation == queue.TaskStart
-	return c.Kind == queue.KindReceive || c.Kind == queue.KindTake || startsTask
+	return c.Kind.Has(queue.StartsMoves) || startsTask
 }
 
 // wakeDirty checks the long polls on the dirty partitions, which this entry's commands may have changed (markDirty). It

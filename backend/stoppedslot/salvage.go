@@ -131,10 +131,10 @@ func (s *salvage) collect(p *salvagedPartition, c *queue.Command) {
 		if p.settings.Version == 0 || p.settings.Delivery == queue.AtMostOnce {
 			p.markAllUncertain()
 		}
-	case queue.KindVisibility, queue.KindBill, queue.KindPauseMoves, queue.KindSpill, queue.KindReload, queue.KindEvict,
-		queue.KindInline, queue.KindLoad, queue.KindOpenGap, queue.KindDivide, queue.KindReserve: // these remove no message
 	default:
-		p.markAllUncertain()
+		if !c.Kind.Has(queue.RemovesNoMessages) {
+			p.markAllUncertain()
+		}
 	}
 }
 

@@ -197,7 +197,7 @@ type slotCall struct {
 // longPoll is true for a call of a long poll. Such a call does not count as pending, because the frontend limits long
 // polls separately, and many of them wake up at the same moment.
 func (s *Slots) acquire(ctx context.Context, number uint16, command *queue.Command, longPoll bool) (slotCall, error) {
-	isAck := command.Kind == queue.KindDelete || command.Kind == queue.KindVisibility
+	isAck := command.Kind.Has(queue.Acknowledges)
 	limits := s.limitsOf(number)
 	call := slotCall{limits: limits, clock: s.host.Clock, ctx: ctx, outcome: errInconclusive}
 

@@ -83,6 +83,14 @@ func (r *Reader) Tagged[R any](tags Tags[R], record *R) {
 	*r = f.reader
 }
 
+// TaggedValue returns a record with the tagged fields that it reads. Unlike Tagged, it does not force a record of the
+// caller onto the heap.
+func (r *Reader) TaggedValue[R any](tags Tags[R]) R {
+	record := new(R)
+	r.Tagged(tags, record)
+	return *record
+}
+
 func (t Tags[R]) write(f *Fields, record *R) {
 	f.writer.MapLen(t.count(f.writer, record))
 	for tag, field := range t {

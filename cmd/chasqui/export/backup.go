@@ -88,7 +88,7 @@ func (e *exporter) readBackup(ctx context.Context, b *backup.Backup, selects bac
 			}
 		}
 		batch = append(batch, m)
-		size += max(m.SizeBytes, len(m.Body)+len(m.Attributes)) // the body may be compressed
+		size += max(int(m.SizeBytes), len(m.Body)+len(m.Attributes)) // the body may be compressed
 		return nil
 	}); err != nil {
 		return err

@@ -150,7 +150,7 @@ func fakeMessage(seq uint64, body string, sent time.Time) operator.Peeked {
 			Value: []byte("shop")}, {Name: "weight", DataType: "Number.kg", Value: []byte("1.5")}},
 		System: []protocol.Pair{{Name: "SenderId", Value: "AIDAEXAMPLE"}},
 	}
-	m.Seq, m.Message.Body, m.SentMs, m.SizeBytes = seq, []byte(body), sent.UnixMilli(), len(body)
+	m.Seq, m.Message.Body, m.SentMs, m.SizeBytes = seq, []byte(body), sent.UnixMilli(), uint32(len(body))
 	m.MessageID[0], m.MessageID[1] = byte(seq), byte(seq>>8)
 	return m
 }

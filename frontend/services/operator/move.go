@@ -117,6 +117,7 @@ func (t *taker) prepareMove(ctx context.Context, item *takeItem) error {
 	outgoing.Sender = item.SenderID // a subscription recognizes its dead letters by their sender
 	send := t.frontend.Queues("").Encode(d.record, encrypter, "", outgoing)
 	send.MessageID = item.MessageID
+	send.Extras = item.Extras
 	send.DelayMs = 0
 	item.replacement = &send
 	return nil

@@ -9,7 +9,7 @@ package feature
 
 // Level 14.
 const (
-	// TaggedFields lets the settings and commands of a partition end in a map of tagged fields. Backups may have them too.
+	// TaggedFields lets the records of package queue end in a map of tagged fields. Backups may have them too.
 	TaggedFields = 14
 	// ErasedBytes lets a host that is short of space erase a number of bytes of kept messages, instead of a time span.
 	ErasedBytes = 14
