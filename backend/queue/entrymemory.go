@@ -115,12 +115,11 @@ func (p *partition) releaseEntryMemory(c *storedContent) {
 
 // releaseAllEntryMemory is releaseEntryMemory for all messages of the partition.
 func (p *partition) releaseAllEntryMemory() {
-	p.extents.Ascend(func(e *extent) bool {
+	for e := range p.extents.Ascend {
 		used := e.used
 		e.used = 0
 		p.memory.release(e.entry, used)
-		return true
-	})
+	}
 }
 
 // release records that some bytes of an entry are no longer used. If the entry becomes sparse, it is compacted: by

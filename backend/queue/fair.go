@@ -236,15 +236,15 @@ func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
 	// tenants, and set the noisy tenants aside.
 	quiet := firstKeys{limit: limit, keys: make([]timeKey, 0, limit+1)}
 	var noisy []noisyTenant
-	p.ready.Ascend(func(first timeKey) bool {
+	for first := range p.ready.Ascend {
 		if filter.ScanLimitReached() || !quiet.wants(first) {
-			return false
+			break
 		}
 		if !first.grouped {
 			if p.keyPasses(filter, first) {
 				quiet.add(first)
 			}
-			return true
+			continue
 		}
 		t := p.tenants[p.mustGet(first.seq).content.Group]
 		if load, ok := p.fairness.loads.Get(tenantLoad{group: t.group}); ok && p.fairness.noisy(p.clockMs, &load) {
@@ -252,8 +252,7 @@ func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
 		} else {
 			p.collectQuiet(&quiet, t, filter)
 		}
-		return true
-	})
+	}
 
 	taken := make([]message, 0, limit)
 	for _, key := range quiet.keys {

@@ -40,7 +40,7 @@ func (l *messageLog) write(out *chunkWriter, onDisk bool) {
 	}
 	continueAt(l.start())
 	gaps := l.gaps
-	l.segments.ascend(func(seg segment) bool {
+	for seg := range l.segments.ascend {
 		closed := !seg.isActive()
 		referenceOnly := onDisk && closed
 		i := slices.IndexFunc(l.recent, func(recent segment) bool { return recent.number == seg.number })
@@ -53,8 +53,7 @@ func (l *messageLog) write(out *chunkWriter, onDisk bool) {
 			continueAt(gaps[0].To)
 			gaps = gaps[1:]
 		}
-		return true
-	})
+	}
 }
 
 // readLog reads the snapshot record that begins a log. One snapshot record for each of its segments follows. All logs

@@ -46,17 +46,16 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		return true
 	})
 	// The oldest messages expire.
-	p.messages.Ascend(func(oldest message) bool {
+	for oldest := range p.messages.Ascend {
 		if oldest.deferred() || !p.expired(&oldest, nowMs) {
 			l.firstUnexpiredSeq = oldest.seq
-			return false
+			break
 		}
 		l.subtractExpired(&oldest)
 		if !oldest.isMoving() {
 			l.expired = append(l.expired, oldest)
 		}
-		return true
-	})
+	}
 	// Dead letters expire out of order, by the time of their original send.
 	p.deadLettersByAge.AscendLessThan(ageKey{originalSentMs: p.horizonAt(nowMs) + 1}, func(key ageKey) bool {
 		if key.seq >= l.firstUnexpiredSeq { // the others were subtracted above
@@ -163,13 +162,10 @@ func (l *lookAhead) receivable() int {
 func (l *lookAhead) anyGroupUnlocked() bool {
 	// The message was already visible at the last command. On a FIFO queue, p.ready has only the first message of each
 	// unlocked group. Look for one that does not expire.
-	unlocked := false
-	l.p.ready.Ascend(func(key timeKey) bool {
-		unlocked = key.seq >= l.firstUnexpiredSeq
-		return !unlocked
-	})
-	if unlocked {
-		return true
+	for key := range l.p.ready.Ascend {
+		if key.seq >= l.firstUnexpiredSeq {
+			return true
+		}
 	}
 	// It becomes visible by nowMs.
 	for _, key := range l.newlyVisible {

@@ -185,12 +185,11 @@ func (s *State) assembleMigrant(unit PartitionID, migrating *migrant, sum uint64
 
 // withoutRecords returns the closed segments whose records (encoded messages) are not in memory.
 func (l *segmentList) withoutRecords() (segments []segment) {
-	l.closed.Ascend(func(seg segment) bool {
+	for seg := range l.closed.Ascend {
 		if seg.records == nil {
 			segments = append(segments, seg)
 		}
-		return true
-	})
+	}
 	return segments
 }
 

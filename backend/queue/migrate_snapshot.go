@@ -68,10 +68,9 @@ func (m *capturedMigrant) write(out *chunkWriter, onDisk bool) {
 	}
 	for _, list := range m.segmentLists {
 		out.encode(recordArriving, 2, list.id.encode)
-		list.closed.Ascend(func(seg segment) bool {
+		for seg := range list.closed.Ascend {
 			seg.write(out, onDisk)
-			return true
-		})
+		}
 	}
 }
 

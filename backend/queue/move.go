@@ -291,12 +291,11 @@ func (s *State) PendingMovesOf(id PartitionID) []PendingMove {
 func (s *State) ReplayTargets(id PartitionID) map[uint64]Target {
 	targets := map[uint64]Target{}
 	if p := s.inspectablePartition(id); p != nil {
-		p.moves.Ascend(func(mv move) bool {
+		for mv := range p.moves.Ascend {
 			if mv.taken != nil && p.mustGet(mv.seq).trail.IsDeleted() {
 				targets[mv.seq] = mv.target
 			}
-			return true
-		})
+		}
 	}
 	return targets
 }
@@ -308,9 +307,9 @@ const pendingBytesMax = 1 << 20
 func (p *partition) pendingMoves(limit int) []PendingMove {
 	var list []PendingMove
 	bytes := 0
-	p.moves.Ascend(func(mv move) bool {
+	for mv := range p.moves.Ascend {
 		if len(list) == limit || bytes >= pendingBytesMax {
-			return false
+			break
 		}
 		m := p.mustGet(mv.seq)
 		bytes += m.content.size()
@@ -321,8 +320,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 			pending.ArrivedMs = m.sentMs
 		}
 		list = append(list, pending)
-		return true
-	})
+	}
 	return list
 }
 

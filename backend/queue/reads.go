@@ -62,13 +62,12 @@ func (s *State) NextEvent(id PartitionID, nowMs int64) (int64, bool) {
 	})
 	if p.settings.FIFO {
 		// The expiry of a group's first message unlocks the group. The oldest unexpired message is the next to expire.
-		p.messages.Ascend(func(oldest message) bool {
-			if p.expired(&oldest, nowMs) {
-				return true
+		for oldest := range p.messages.Ascend {
+			if !p.expired(&oldest, nowMs) {
+				nextMs = min(nextMs, p.gap.expiryMs(p.settings.RetentionMs, oldest.sentMs))
+				break
 			}
-			nextMs = min(nextMs, p.gap.expiryMs(p.settings.RetentionMs, oldest.sentMs))
-			return false
-		})
+		}
 	}
 	return nextMs, nextMs != math.MaxInt64
 }

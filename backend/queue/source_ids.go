@@ -175,14 +175,13 @@ func (t *fetchedTable) write(out *chunkWriter) {
 	if t.entries == nil {
 		return
 	}
-	t.entries.Ascend(func(entry fetchedID) bool {
+	for entry := range t.entries.Ascend {
 		out.encode(recordFetched, 3, func(w *msgpack.Writer) {
 			w.Bytes(entry.id[:])
 			w.Int64(entry.untilMs)
 			w.Bool(entry.knownByMessageID(t.source))
 		})
-		return true
-	})
+	}
 }
 
 // readFetched reads one entry that write wrote. The table and all its entries get source number 0, so knownByMessageID

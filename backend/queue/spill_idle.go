@@ -115,14 +115,13 @@ func (p *partition) reloadsForMerge(segmentMessages int) (reloads []PendingReloa
 		if l.closed.Len() <= 2*needed+spareSegments+int(bytes/bytesPerSpareSegment) {
 			continue
 		}
-		l.ascend(func(seg segment) bool {
+		for seg := range l.ascend {
 			reload := PendingReload{Partition: p.id, Segment: seg.export(p.id), Early: true} // no consumer waits for it
 			if seg.isActive() {
 				reload.Segment = Segment{ID: SegmentID{Partition: p.id}}
 			}
 			reloads = append(reloads, reload)
-			return true
-		})
+		}
 	}
 	return reloads
 }

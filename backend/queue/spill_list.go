@@ -130,18 +130,16 @@ func (l *segmentList) atPosition(position int64) (segment, bool) {
 }
 
 // byNumber returns the closed segment with the given number, or false if there is none. l may be nil.
-func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
+func (l *segmentList) byNumber(number uint64) (segment, bool) {
 	if l == nil {
 		return segment{}, false
 	}
-	l.closed.Ascend(func(seg segment) bool {
-		ok = seg.number == number
-		if ok {
-			found = seg
+	for seg := range l.closed.Ascend {
+		if seg.number == number {
+			return seg, true
 		}
-		return !ok
-	})
-	return found, ok
+	}
+	return segment{}, false
 }
 
 // first returns the first segment, which may be the active one.
@@ -152,15 +150,14 @@ func (l *segmentList) first() segment {
 	return l.active
 }
 
-// ascend calls visit with the segments in order until visit returns false. The active segment comes last, and is left
-// out if it is empty.
+// ascend is an iterator over the segments in order. The active segment comes last, and is left out if it is empty.
 func (l *segmentList) ascend(visit func(segment) bool) {
-	more := true
-	l.closed.Ascend(func(seg segment) bool {
-		more = visit(seg)
-		return more
-	})
-	if more && l.active.messages > 0 {
+	for seg := range l.closed.Ascend {
+		if !visit(seg) {
+			return
+		}
+	}
+	if l.active.messages > 0 {
 		visit(l.active)
 	}
 }
@@ -183,10 +180,9 @@ func (l *segmentList) hash() uint64 {
 // write adds the list of a partition's main backlog to a snapshot. If onDisk is true, the slot has stored the closed
 // segments, and the snapshot gets only references to them.
 func (l *segmentList) write(out *chunkWriter, onDisk bool) {
-	l.ascend(func(seg segment) bool {
+	for seg := range l.ascend {
 		seg.write(out, onDisk && !seg.isActive())
-		return true
-	})
+	}
 	out.encode(recordSegmentList, 2, func(w *msgpack.Writer) {
 		w.Uint64(uint64(l.maxMessages))
 		w.Int64(l.horizonMs)

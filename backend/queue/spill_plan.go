@@ -352,19 +352,19 @@ func (plan *memoryPlan) spillTenant(t *tenant) {
 
 	// Find the first message to spill, in queue order.
 	kept := 0
-	t.ready.Ascend(func(key timeKey) bool {
+	for key := range t.ready.Ascend {
 		wasReloaded := !lessTimeKey(t.lastReloaded, key)
 		inSecondHalf := total-kept <= total/2
 		spilledAnyway := mustHalve && inSecondHalf
 		keptForConsumers := plan.limits.HasConsumers && wasReloaded && !spilledAnyway
 		if kept < keepAtLeast || keptForConsumers {
 			kept++
-			return true
+			continue
 		}
 		c.FromMs = key.visibleAtMs
 		c.FromSeq = key.seq
-		return false
-	})
+		break
+	}
 	if toSpill := total - kept; plan.worthASpill(toSpill) {
 		plan.add(Command{Kind: KindSpill, Spill: c}, toSpill, plan.p.nextOfTenant(c))
 	}

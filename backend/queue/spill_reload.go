@@ -152,14 +152,16 @@ func (p *partition) lacksUsableMessages() bool {
 		return false
 	}
 	scanned := 0
-	foundNew := false
-	p.ready.Ascend(func(key timeKey) bool { // the first message of each unlocked group
-		m := p.mustGet(key.seq)
-		foundNew = m.receives == 0
+	for key := range p.ready.Ascend { // the first message of each unlocked group
+		if p.mustGet(key.seq).receives == 0 {
+			return false
+		}
 		scanned++
-		return !foundNew && scanned < groupsScanMax
-	})
-	return !foundNew
+		if scanned >= groupsScanMax {
+			break
+		}
+	}
+	return true
 }
 
 // ReceivableInMemory estimates how many messages receives can get from partition id at nowMs without a reload.
@@ -277,22 +279,21 @@ func (s *State) earlyReloads(id PartitionID, messagesMax int) (early []PendingRe
 	first := p.spilledMain.first().number
 	var messages, bytes int
 	var countedBytes int64
-	p.spilledMain.closed.Ascend(func(seg segment) bool {
+	for seg := range p.spilledMain.closed.Ascend {
 		messages += seg.messages
 		bytes += seg.size
 		if len(seg.pins()) == 0 { // otherwise seg.bytes includes bodies in other segments
 			countedBytes += seg.bytes
 		}
 		if messages > messagesMax || bytes > reloadBytesMax || countedBytes > reloadCountedBytesMax {
-			return false
+			break
 		}
 		if seg.number != first { // NextReload returns the first
 			reload := s.pendingReload(p, &seg)
 			reload.Early = true
 			early = append(early, reload)
 		}
-		return true
-	})
+	}
 	return early
 }
 
@@ -321,20 +322,19 @@ func (s *State) DueSegments(latest DueTimes, dueBy func(id PartitionID, hasShort
 		p := s.partitions[id]
 		byMs := dueBy(id, p.spilledDelayed.hasShortDelays)
 		turn := 0
-		p.spilledDelayed.closed.Ascend(func(seg segment) bool {
+		for seg := range p.spilledDelayed.closed.Ascend {
 			if seg.oldestMs/1000 > byMs/1000 || turn == limit { // segments are ordered only by whole seconds
-				return false
+				break
 			}
 			if turn == 0 && !hasMemory(id) { // asked only once, and only if a segment is due
-				return false
+				break
 			}
 			if turn == len(turns) {
 				turns = append(turns, nil)
 			}
 			turns[turn] = append(turns[turn], s.pendingReload(p, &seg))
 			turn++
-			return true
-		})
+		}
 	}
 	due := slices.Concat(turns...)
 	return due[:min(len(due), limit)]

@@ -194,13 +194,10 @@ func (lists SegmentLists) After(id PartitionID, position int64, limit int) []Seg
 func (lists SegmentLists) All() iter.Seq[Segment] {
 	return func(yield func(Segment) bool) {
 		for _, list := range lists {
-			more := true
-			list.closed.Ascend(func(seg segment) bool {
-				more = yield(seg.export(list.id))
-				return more
-			})
-			if !more {
-				return
+			for seg := range list.closed.Ascend {
+				if !yield(seg.export(list.id)) {
+					return
+				}
 			}
 		}
 	}

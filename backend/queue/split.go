@@ -219,12 +219,11 @@ func (p *partition) splitDedup(child *partition, layout *Layout) {
 // splitMessages moves the message groups that belong to the new partition there.
 func (p *partition) splitMessages(child *partition, layout *Layout) {
 	var leaving []message
-	p.messages.Ascend(func(m message) bool {
+	for m := range p.messages.Ascend {
 		if layout.Of(m.content.Group) == child.id.Partition {
 			leaving = append(leaving, m)
 		}
-		return true
-	})
+	}
 	for _, m := range leaving {
 		p.removeResident(m)
 		copied := *m.content

@@ -391,7 +391,7 @@ func (s *Set[T]) remove(p *page[T], at int) T {
 	return removed
 }
 
-// Ascend calls visit with the values in order until it returns false. visit must not change the set.
+// Ascend is an iterator over the values in order. The loop must not change the set.
 func (s *Set[T]) Ascend(visit func(T) bool) {
 	s.ascendPages(s.firstPage(), func(p *page[T]) bool { return p.ascend(0, visit) })
 }
