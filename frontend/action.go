@@ -2,9 +2,7 @@ package frontend
 
 import (
 	"context"
-	"errors"
 
-	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -28,7 +26,7 @@ func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action
 		// The queue's statistics count all entries of the batch as rejected until they are stored.
 		c.unsentEntries = len(batch.Entries)
 	}
-	s.setSender(c)
+	s.access.setSender(c)
 	return s.admit(ctx, &c.requestState, c.namedQueue, action, func(ctx context.Context) (protocol.Response, error) {
 		return s.executeAdmitted(ctx, c, action, request)
 	})
@@ -42,19 +40,19 @@ func (s *Server) executeAdmitted(ctx context.Context, c *caller, action *protoco
 		ctx = metadata.WithActor(ctx, c.actor(action.Name))
 	}
 
-	authEnabled := s.identities != nil
+	authEnabled := s.access.identities != nil
 	usesQueueSecret := c.recheckSecret != nil // as a webhook does
 	if (authEnabled || usesQueueSecret) && !c.isOperator() {
 		// From here on, c.needsAuthorization returns true.
 		c.actionToAuthorize = action.Name
-		c.reauthorize = func(newer *catalog.Queue) error { return s.reauthorize(c, newer) }
+		c.reauthorize = func(newer *catalog.Queue) error { return s.access.reauthorize(c, newer) }
 	}
 	op, err := s.operationOf(c, action, request)
 	if err != nil {
 		return nil, err
 	}
 	if c.needsAuthorization() {
-		if err := op.authorize(s, ctx, c, request); err != nil {
+		if err := op.authorize(s.authorizer, ctx, c, request); err != nil {
 			return nil, err
 		}
 		c.authorized = true
@@ -68,7 +66,8 @@ func (s *Server) executeAdmitted(ctx context.Context, c *caller, action *protoco
 
 	response, err := op.execute(s, ctx, c, request)
 	if err != nil {
-		response, err = s.retryIfStale(ctx, c, op, request, err)
+		retry := func() (protocol.Response, error) { return s.executeAgain(ctx, c, op, request) }
+		response, err = s.resolver.retryIfStale(ctx, &c.requestState, err, retry)
 	}
 	if err != nil && s.createsOnDemand(c, action, err) { // the queue is missing, and Config.OnDemand is set
 		err = s.createOnDemand(ctx, c)
@@ -77,7 +76,7 @@ func (s *Server) executeAdmitted(ctx context.Context, c *caller, action *protoco
 		}
 	}
 	if err == nil {
-		s.bill(c, action.Name, response)
+		s.observer.bill(c, action.Name, response)
 	}
 	return response, err
 }
@@ -87,9 +86,9 @@ func (s *Server) executeAdmitted(ctx context.Context, c *caller, action *protoco
 // span.
 func (s *Server) admit(ctx context.Context, state *requestState, nameQueue queueNamer, action *protocol.Action,
 	run func(ctx context.Context) (protocol.Response, error)) (response protocol.Response, err error) {
-	if s.tracer != nil {
-		state.span = s.beginTrace(state)
-		defer func() { s.endTrace(state, nameQueue, action, response, err) }()
+	if s.observer.tracer != nil {
+		state.span = s.observer.beginTrace(state)
+		defer func() { s.observer.endTrace(state, nameQueue, action, response, err) }()
 	}
 
 	if !s.admission.enter(action.Priority, state.account) {
@@ -118,44 +117,23 @@ func (s *Server) admit(ctx context.Context, state *requestState, nameQueue queue
 	return run(ctx)
 }
 
-// retryIfStale handles a request that has failed with firstErr. If the queue was changed or deleted after this frontend
-// cached its record, retryIfStale executes the request once more with the current record. That helps even after a
-// deletion, because the queue may have been restored, or a new queue may have its name. (A receive that has already
-// waited never switches to a new queue: see caller.pinnedQueue.) Other failures are not retried.
-func (s *Server) retryIfStale(ctx context.Context, c *caller, op operation, request protocol.Request,
-	firstErr error) (response protocol.Response, err error) {
-	firstErr = s.confirmRejection(ctx, &c.requestState, firstErr)
-	if !isStaleRecord(firstErr) {
-		return nil, firstErr
-	}
-
-	// Forget the stale record. The cache now has the current one.
+// executeAgain executes a request whose first attempt has used a stale record of its queue.
+func (s *Server) executeAgain(ctx context.Context, c *caller, op operation,
+	request protocol.Request) (protocol.Response, error) {
 	c.authorizedQueue = nil
-	c.markRecordRefreshed()
 	if c.needsAuthorization() { // a permission for the old queue may not cover the new one
-		err = op.authorize(s, ctx, c, request)
+		if err := op.authorize(s.authorizer, ctx, c, request); err != nil {
+			return nil, err
+		}
 	}
-	if err == nil {
-		response, err = op.execute(s, ctx, c, request)
-	}
-	if err != nil && errors.Is(firstErr, partitions.ErrPartial) {
-		// The first attempt was partly executed. The retry's error, such as "no such queue", would tell the client that
-		// nothing was done.
-		return nil, firstErr
-	}
-	return response, err
-}
-
-// isStaleRecord reports whether a request has failed because it used an outdated record of its queue.
-func isStaleRecord(err error) bool {
-	return errors.Is(err, partitions.ErrReplaced) || errors.Is(err, partitions.ErrChanged)
+	return op.execute(s, ctx, c, request)
 }
 
 // operation is the implementation of one action.
 type operation struct {
 	// authorize returns an error if the caller may not execute the request. It is called only if the request needs
 	// authorization.
-	authorize func(s *Server, ctx context.Context, c *caller, request protocol.Request) error
+	authorize func(a *authorizer, ctx context.Context, c *caller, request protocol.Request) error
 	execute   method
 }
 
@@ -164,30 +142,30 @@ type method func(s *Server, ctx context.Context, c *caller, request protocol.Req
 
 // operations has the implementation of each SQS action, by the action's name.
 var operations = map[string]operation{
-	"SendMessage":             {(*Server).authorizeSend, protocol.Typed((*Server).sendMessage)},
-	"SendMessageBatch":        {(*Server).authorizeSend, protocol.Typed((*Server).sendMessageBatch)},
-	"ReceiveMessage":          {(*Server).authorizeOnMessages, protocol.Typed((*Server).receiveMessage)},
-	"DeleteMessage":           {(*Server).authorizeOnMessages, protocol.Typed((*Server).deleteMessage)},
-	"DeleteMessageBatch":      {(*Server).authorizeOnMessages, protocol.Typed((*Server).deleteMessageBatch)},
-	"ChangeMessageVisibility": {(*Server).authorizeOnMessages, protocol.Typed((*Server).changeMessageVisibility)},
+	"SendMessage":             {(*authorizer).authorizeSend, protocol.Typed((*Server).sendMessage)},
+	"SendMessageBatch":        {(*authorizer).authorizeSend, protocol.Typed((*Server).sendMessageBatch)},
+	"ReceiveMessage":          {(*authorizer).authorizeOnMessages, protocol.Typed((*Server).receiveMessage)},
+	"DeleteMessage":           {(*authorizer).authorizeOnMessages, protocol.Typed((*Server).deleteMessage)},
+	"DeleteMessageBatch":      {(*authorizer).authorizeOnMessages, protocol.Typed((*Server).deleteMessageBatch)},
+	"ChangeMessageVisibility": {(*authorizer).authorizeOnMessages, protocol.Typed((*Server).changeMessageVisibility)},
 	"ChangeMessageVisibilityBatch": {
-		(*Server).authorizeOnMessages, protocol.Typed((*Server).changeMessageVisibilityBatch)},
+		(*authorizer).authorizeOnMessages, protocol.Typed((*Server).changeMessageVisibilityBatch)},
 
-	"CreateQueue":        {(*Server).authorizeCreate, protocol.Typed((*Server).createQueue)},
-	"GetQueueUrl":        {(*Server).authorizeGetURL, protocol.Typed((*Server).getQueueURL)},
-	"ListQueues":         {(*Server).authorizeList, protocol.Typed((*Server).listQueues)},
-	"GetQueueAttributes": {(*Server).authorizeOnQueue, protocol.Typed((*Server).getQueueAttributes)},
-	"SetQueueAttributes": {(*Server).authorizeSet, protocol.Typed((*Server).setQueueAttributes)},
-	"DeleteQueue":        {(*Server).authorizeDelete, protocol.Typed((*Server).deleteQueue)},
-	"PurgeQueue":         {(*Server).authorizeOnQueue, protocol.Typed((*Server).purgeQueue)},
-	"ListQueueTags":      {(*Server).authorizeOnQueue, protocol.Typed((*Server).listQueueTags)},
-	"TagQueue":           {(*Server).authorizeTag, protocol.Typed((*Server).tagQueue)},
-	"UntagQueue":         {(*Server).authorizeUntag, protocol.Typed((*Server).untagQueue)},
-	"AddPermission":      {(*Server).authorizeOnQueue, protocol.Typed((*Server).addPermission)},
-	"RemovePermission":   {(*Server).authorizeOnQueue, protocol.Typed((*Server).removePermission)},
+	"CreateQueue":        {(*authorizer).authorizeCreate, protocol.Typed((*Server).createQueue)},
+	"GetQueueUrl":        {(*authorizer).authorizeGetURL, protocol.Typed((*Server).getQueueURL)},
+	"ListQueues":         {(*authorizer).authorizeList, protocol.Typed((*Server).listQueues)},
+	"GetQueueAttributes": {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).getQueueAttributes)},
+	"SetQueueAttributes": {(*authorizer).authorizeSet, protocol.Typed((*Server).setQueueAttributes)},
+	"DeleteQueue":        {(*authorizer).authorizeDelete, protocol.Typed((*Server).deleteQueue)},
+	"PurgeQueue":         {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).purgeQueue)},
+	"ListQueueTags":      {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).listQueueTags)},
+	"TagQueue":           {(*authorizer).authorizeTag, protocol.Typed((*Server).tagQueue)},
+	"UntagQueue":         {(*authorizer).authorizeUntag, protocol.Typed((*Server).untagQueue)},
+	"AddPermission":      {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).addPermission)},
+	"RemovePermission":   {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).removePermission)},
 
-	"ListDeadLetterSourceQueues": {(*Server).authorizeOnQueue, protocol.Typed((*Server).listDeadLetterSourceQueues)},
-	"StartMessageMoveTask":       {(*Server).authorizeMove, protocol.Typed((*Server).startMessageMoveTask)},
-	"CancelMessageMoveTask":      {(*Server).authorizeCancel, protocol.Typed((*Server).cancelMessageMoveTask)},
-	"ListMessageMoveTasks":       {(*Server).authorizeListTasks, protocol.Typed((*Server).listMessageMoveTasks)},
+	"ListDeadLetterSourceQueues": {(*authorizer).authorizeOnQueue, protocol.Typed((*Server).listDeadLetterSourceQueues)},
+	"StartMessageMoveTask":       {(*authorizer).authorizeMove, protocol.Typed((*Server).startMessageMoveTask)},
+	"CancelMessageMoveTask":      {(*authorizer).authorizeCancel, protocol.Typed((*Server).cancelMessageMoveTask)},
+	"ListMessageMoveTasks":       {(*authorizer).authorizeListTasks, protocol.Typed((*Server).listMessageMoveTasks)},
 }

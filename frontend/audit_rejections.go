@@ -88,7 +88,7 @@ func (r *rejectionCounter) count(now time.Time, keyID string,
 // err is the internal error, and apiErr is the form in which the client gets it. action may be nil.
 //
 // auditRejection blocks for authFailureDelay if the client's address has failed authentication too often.
-func (s *Server) auditRejection(r *http.Request, c *caller, action *protocol.Action, apiErr *apierror.Error,
+func (o *observer) auditRejection(r *http.Request, c *caller, action *protocol.Action, apiErr *apierror.Error,
 	err error) {
 	if !apiErr.Kind.Sender { // the server has failed, which is not a rejection
 		return
@@ -101,21 +101,21 @@ func (s *Server) auditRejection(r *http.Request, c *caller, action *protocol.Act
 		return
 	}
 
-	now := s.host.Clock.Now()
+	now := o.host.Clock.Now()
 	var failedSource netip.Prefix
 	if failedAuth {
 		failedSource = clientSourceOf(r.Context()).Prefix // the client's IPv4 address, or its IPv6 /64
 	}
-	mayLog, mustDelay, unlogged := s.rejectionCounter.count(now, c.principal.KeyID(), failedSource)
+	mayLog, mustDelay, unlogged := o.rejectionCounter.count(now, c.principal.KeyID(), failedSource)
 	if unlogged > 0 {
-		s.host.Log.Warn("too many rejected requests to log them all", "unlogged", unlogged)
+		o.host.Log.Warn("too many rejected requests to log them all", "unlogged", unlogged)
 	}
 	if mustDelay {
 		connectionOf(r).pause(r.Context(), authFailureDelay)
 		c.waited += authFailureDelay // so that the pause does not count as latency
 	}
 	if mayLog {
-		s.logRejection(now, c, action, apiErr, reason)
+		o.logRejection(now, c, action, apiErr, reason)
 	}
 }
 
@@ -124,7 +124,7 @@ func (c *caller) setsSchedule() bool { return c.conditions[policy.KeySchedule] !
 
 // logRejection writes the audit line of a rejected request. The line has the error's type and the given reason, but not
 // the error's text, which may quote the request.
-func (s *Server) logRejection(now time.Time, c *caller, action *protocol.Action, apiErr *apierror.Error,
+func (o *observer) logRejection(now time.Time, c *caller, action *protocol.Action, apiErr *apierror.Error,
 	reason string) {
 	event := catalog.Event{TimeMs: now.UnixMilli(), Queue: c.auditQueue,
 		IdentityID: catalog.IdentityID{Account: c.auditAccount}}
@@ -150,12 +150,12 @@ func (s *Server) logRejection(now time.Time, c *caller, action *protocol.Action,
 	if reason != "" {
 		attributes = append(attributes, "reason", apierror.Shorten(reason))
 	}
-	s.host.Log.Log(context.Background(), node.LevelAudit, "refused", attributes...)
+	o.host.Log.Log(context.Background(), node.LevelAudit, "refused", attributes...)
 
 	// The text of this error helps to debug a client, and is safe to log: it shows what should have been signed, with
 	// hashes in place of the parts that may be secret.
 	if apiErr.Kind == apierror.WrongSignature {
-		s.host.Log.Debug("rejected a signature", "request_id", c.requestID, "reason", apiErr.Message)
+		o.host.Log.Debug("rejected a signature", "request_id", c.requestID, "reason", apiErr.Message)
 	}
 }
 

@@ -138,7 +138,7 @@ func TestWrongSignaturesWait(t *testing.T) {
 		const attackers, connectionsMax = 50, 40
 		s := serve(t, func(c *Config) { c.MaxConnections, c.MaxInFlight, c.MaxLongPolls = connectionsMax, 4, 4 })
 		var log nodetest.Output
-		s.host.Log = slog.New(slog.NewTextHandler(&log, nil))
+		s.observer.host.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s.EnableAuth(&frontendtest.Identities{Keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount,
 			"")}})
 		request := func(secret string) string {

@@ -12,6 +12,7 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 )
 
 // This file authenticates requests by their AWS signature (SigV4). That takes two steps. parseCredentials reads the
@@ -52,41 +53,50 @@ type Identities interface {
 	CheckFresh(onMessages bool) error
 }
 
+// accessControl finds out who has sent a request, and what the policies allow that caller. It can reach neither the
+// catalog nor messages.
+type accessControl struct {
+	host       node.Host
+	config     *Config
+	identities Identities  // nil if authentication is off
+	policies   policyCache // the parsed policies of queues
+}
+
 // EnableAuth makes the server verify signatures and enforce policies. Without it every request is served, and the
 // access key is only used as an account number. It must be called before the first request.
 func (s *Server) EnableAuth(identities Identities) {
-	s.identities = identities
+	s.access.identities = identities
 }
 
 // parseCredentials parses a request's signature without verifying it, and looks up the access key that it names. Both
 // results are nil if authentication is off, or if the request comes from an operator. The key is nil for an anonymous
 // request.
-func (s *Server) parseCredentials(r *http.Request) (*auth.Claim, *auth.Key, error) {
-	if s.identities == nil || operatorOf(r) != "" {
+func (a *accessControl) parseCredentials(r *http.Request) (*auth.Claim, *auth.Key, error) {
+	if a.identities == nil || operatorOf(r) != "" {
 		return nil, nil, nil
 	}
-	claim, err := auth.Parse(r, s.host.Clock.Now())
+	claim, err := auth.Parse(r, a.host.Clock.Now())
 	if err != nil || claim.KeyID == "" {
 		return claim, nil, err
 	}
 
-	key, err := s.keyOf(claim)
+	key, err := a.keyOf(claim)
 	if isIdentityError(err) || errors.Is(err, metadata.ErrUnavailable) {
 		// The cached keys may be stale: the key may be new, or this process may have been paused.
-		if err := s.identities.Refresh(r.Context()); err != nil {
+		if err := a.identities.Refresh(r.Context()); err != nil {
 			return claim, nil, err
 		}
-		key, err = s.keyOf(claim)
+		key, err = a.keyOf(claim)
 	}
 	return claim, key, err
 }
 
 // keyOf returns the access key that a claim names: a temporary key if the claim has a session token.
-func (s *Server) keyOf(claim *auth.Claim) (*auth.Key, error) {
+func (a *accessControl) keyOf(claim *auth.Claim) (*auth.Key, error) {
 	if claim.Token != "" {
-		return s.identities.Session(claim.KeyID, claim.Token)
+		return a.identities.Session(claim.KeyID, claim.Token)
 	}
-	return s.identities.Key(claim.KeyID)
+	return a.identities.Key(claim.KeyID)
 }
 
 // authenticate verifies the results of parseCredentials against the body, and sets the caller's principal and account.
@@ -94,9 +104,9 @@ func (s *Server) keyOf(claim *auth.Claim) (*auth.Key, error) {
 //
 // Authenticated requests have a memory budget of their own. authenticate finally moves the request to that budget, and
 // returns ErrOverloaded if the budget is used up.
-func (s *Server) authenticate(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
+func (a *accessControl) authenticate(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
 	c.bodyBytes = len(body)
-	c.began = s.host.Clock.Now()
+	c.began = a.host.Clock.Now()
 	if claim != nil {
 		if err := claim.CheckService(c.apiName()); err != nil { // it must be signed for this API, such as "sqs"
 			return err
@@ -114,22 +124,40 @@ func (s *Server) authenticate(c *caller, r *http.Request, claim *auth.Claim, key
 	return nil
 }
 
+var errAccountDisabled = apierror.New(apierror.AccessDenied, "The account is disabled.")
+
+// checkEnabled returns an error if an account is disabled. A signed request needs no such check, because the access
+// keys of a disabled account are rejected.
+func (a *accessControl) checkEnabled(ctx context.Context, account string) error {
+	if a.identities == nil || !a.identities.Disabled(account) {
+		return nil
+	}
+	// The cache may be stale, if the account was enabled a moment ago.
+	if err := a.identities.Refresh(ctx); err != nil {
+		return err
+	}
+	if !a.identities.Disabled(account) {
+		return nil
+	}
+	return errAccountDisabled
+}
+
 // setSender sets the identity under which the caller appears in sent messages and on bills.
-func (s *Server) setSender(c *caller) {
-	c.senderID = s.userID(c.principal)
+func (a *accessControl) setSender(c *caller) {
+	c.senderID = a.userID(c.principal)
 	c.role = c.principal.Role()
 }
 
 // userID returns the unique ID of a user, or "roleID:sessionName" for a role's session. It returns "" for other
 // principals.
-func (s *Server) userID(p auth.Principal) string {
+func (a *accessControl) userID(p auth.Principal) string {
 	if session := p.Session(); session != nil {
 		return session.RoleID + ":" + session.Name
 	}
-	if p.User() == "" || s.identities == nil {
+	if p.User() == "" || a.identities == nil {
 		return ""
 	}
-	return s.identities.UniqueID(p.Account(), p.User())
+	return a.identities.UniqueID(p.Account(), p.User())
 }
 
 // accessKeyIDIn returns the access key ID in a SigV4 Authorization header, or "" if there is none. It ignores the

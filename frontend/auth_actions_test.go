@@ -235,7 +235,7 @@ func TestEveryActionNeedsARight(t *testing.T) {
 	w := newWorld(t)
 	_, root, ann, _ := protect(w, w.withServices(t))
 	root.May("CreateQueue", document{"QueueName": "q"})
-	arn := serverOf(root).queueARN(testAccount, "q")
+	arn := serverOf(root).config.queueARN(testAccount, "q")
 	request := document{
 		"QueueUrl": "http://sqs.test/" + testAccount + "/q", "QueueName": "q", "SourceArn": arn,
 		"TaskHandle": encodeTaskHandle(queue.TaskID{}, arn),
@@ -265,7 +265,8 @@ func TestTheSourcesOfAMoveAreReadTogether(t *testing.T) {
 		attributes := document{"RedrivePolicy": frontendtest.RedriveTo("dead", 1)}
 		root.May("CreateQueue", document{"QueueName": name, "Attributes": attributes})
 	}
-	serverOf(root).catalog = &meeting{serverOf(root).catalog, make(chan struct{})}
+	own := &serverOf(root).resolver.own
+	own.catalog = &meeting{own.catalog, make(chan struct{})}
 	root.May("StartMessageMoveTask", document{"SourceArn": "arn:aws:sqs:us-west-2:" + testAccount + ":dead"})
 }
 

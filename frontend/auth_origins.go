@@ -35,8 +35,8 @@ const (
 
 // checkOrigin returns an error if a request breaks one of the first two rules. For an allowed origin, it sets the CORS
 // fields in the response's header.
-func (s *Server) checkOrigin(header http.Header, r *http.Request) error {
-	if !s.config.allowsHost(r.Host) {
+func (a *accessControl) checkOrigin(header http.Header, r *http.Request) error {
+	if !a.config.allowsHost(r.Host) {
 		return foreignHost(r.Host)
 	}
 	origin := r.Header.Get("Origin")
@@ -51,7 +51,7 @@ func (s *Server) checkOrigin(header http.Header, r *http.Request) error {
 			return errCrossOrigin
 		}
 	}
-	if slices.Contains(s.config.AllowOrigins, origin) {
+	if slices.Contains(a.config.AllowOrigins, origin) {
 		header.Set("Access-Control-Allow-Origin", origin)
 		header.Set("Access-Control-Expose-Headers", corsExposedHeaders)
 		header.Set("Vary", "Origin")
@@ -65,7 +65,7 @@ func (s *Server) checkOrigin(header http.Header, r *http.Request) error {
 
 // servePreflight serves a CORS preflight request from an origin that checkOrigin has allowed. It returns false for all
 // other requests.
-func (s *Server) servePreflight(w http.ResponseWriter, r *http.Request) bool {
+func servePreflight(w http.ResponseWriter, r *http.Request) bool {
 	header := w.Header()
 	if r.Method != http.MethodOptions || header.Get("Access-Control-Allow-Origin") == "" {
 		return false
@@ -81,11 +81,11 @@ func (s *Server) servePreflight(w http.ResponseWriter, r *http.Request) bool {
 
 // checkBrowser returns an error if a browser may have sent an unsigned request for a foreign page, although checkOrigin
 // has found no proof of that.
-func (s *Server) checkBrowser(r *http.Request) error {
-	if !webpage.IsFromBrowser(r) || slices.Contains(s.config.AllowOrigins, r.Header.Get("Origin")) || s.needsSecret(r) {
+func (a *accessControl) checkBrowser(r *http.Request) error {
+	if !webpage.IsFromBrowser(r) || slices.Contains(a.config.AllowOrigins, r.Header.Get("Origin")) || a.needsSecret(r) {
 		return nil
 	}
-	if s.config.OwnHosts().MayBeRebound(r.Host) {
+	if a.config.OwnHosts().MayBeRebound(r.Host) {
 		return foreignHost(r.Host)
 	}
 	if webpage.MayBeForeign(r) {
@@ -95,11 +95,11 @@ func (s *Server) checkBrowser(r *http.Request) error {
 }
 
 // needsSecret reports whether a request will be rejected unless its signature is valid, as for a presigned URL.
-func (s *Server) needsSecret(r *http.Request) bool {
-	if s.identities == nil {
+func (a *accessControl) needsSecret(r *http.Request) bool {
+	if a.identities == nil {
 		return false
 	}
-	claim, err := auth.Parse(r, s.host.Clock.Now())
+	claim, err := auth.Parse(r, a.host.Clock.Now())
 	return err != nil || claim.KeyID != ""
 }
 

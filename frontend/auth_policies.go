@@ -17,32 +17,32 @@ import (
 
 // This file evaluates IAM policies for a request: it collects the policies of the user and the queue and the values of
 // condition keys, and passes them to package policy. A queue's policy is part of its record (its entry in the catalog).
-// Topics have records too. s.identities is the cache of users and access keys, and is nil if authentication is off.
+// Topics have records too.
 
 // authorizeRequest returns an error if the caller may not execute the request's action on a queue.
-func (s *Server) authorizeRequest(c *caller, record *catalog.Queue) error {
+func (a *accessControl) authorizeRequest(c *caller, record *catalog.Queue) error {
 	if c.recheckSecret != nil { // the caller has proven a secret of the queue, such as a webhook's
 		if err := c.recheckSecret(record); err != nil {
 			return err
 		}
 	}
-	return s.authorize(c, c.actionToAuthorize, record)
+	return a.authorize(c, c.actionToAuthorize, record)
 }
 
 // authorizeByName authorizes an action on a queue of the caller's own account that may not exist yet. Only the caller's
 // policies count. name is "" for an action on the account, such as ListQueues.
-func (s *Server) authorizeByName(c *caller, action, name string) error {
-	return s.authorize(c, action, &catalog.Queue{Account: c.account, Name: name})
+func (a *accessControl) authorizeByName(c *caller, action, name string) error {
+	return a.authorize(c, action, &catalog.Queue{Account: c.account, Name: name})
 }
 
 // reauthorize authorizes a running request again after the queue's record has changed.
-func (s *Server) reauthorize(c *caller, record *catalog.Queue) error {
+func (a *accessControl) reauthorize(c *caller, record *catalog.Queue) error {
 	if c.principal.KeyID() != "" {
-		if err := s.identities.CheckKeyValid(c.principal); err != nil {
+		if err := a.identities.CheckKeyValid(c.principal); err != nil {
 			return err // the key was disabled after the request began
 		}
 	}
-	return s.authorizeRequest(c, record)
+	return a.authorizeRequest(c, record)
 }
 
 // isIdentityError reports whether err may be caused by a stale cache of access keys, users or their policies.
@@ -57,28 +57,28 @@ func isIdentityError(err error) bool {
 
 // authorize returns an error if the policies deny the caller an action on a queue. Before it denies, it refreshes the
 // cached users and policies and evaluates them again.
-func (s *Server) authorize(c *caller, action string, record *catalog.Queue) error {
-	if s.identities == nil {
+func (a *accessControl) authorize(c *caller, action string, record *catalog.Queue) error {
+	if a.identities == nil {
 		return nil
 	}
-	err := s.evaluatePolicies(c, action, record)
+	err := a.evaluatePolicies(c, action, record)
 	isAnonymous := c.principal.Account() == "" // then no cached identity is involved, and a refresh cannot help
 	if isAnonymous || !isIdentityError(err) {
 		return err
 	}
-	if err := s.identities.Refresh(c.httpRequest.Context()); err != nil {
+	if err := a.identities.Refresh(c.httpRequest.Context()); err != nil {
 		return err
 	}
-	return s.evaluatePolicies(c, action, record)
+	return a.evaluatePolicies(c, action, record)
 }
 
 // evaluatePolicies evaluates the cached policies of the user and the queue, without a refresh.
-func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queue) error {
+func (a *accessControl) evaluatePolicies(c *caller, action string, record *catalog.Queue) error {
 	// While the metadata service is down, the cache of identities gets stale. CheckFresh tolerates that for longer if the
 	// action is on messages, such as a send, than if it is administrative.
 	apiAction, ok := c.actionNamed(action)
 	onMessages := ok && apiAction.Priority != protocol.PriorityAdministration
-	if err := s.identities.CheckFresh(onMessages); err != nil {
+	if err := a.identities.CheckFresh(onMessages); err != nil {
 		return err
 	}
 
@@ -88,9 +88,9 @@ func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queu
 		Account:   record.Account,
 		Queue:     record.Name,
 		QueueTags: record.Tags,
-		Context:   func(key string) []string { return s.conditionValues(c, key) },
+		Context:   func(key string) []string { return a.conditionValues(c, key) },
 
-		Organisation: s.identities.Organisation(record.Account),
+		Organisation: a.identities.Organisation(record.Account),
 	}
 	if session := c.principal.Session(); session != nil {
 		request.Session = session.Policy
@@ -98,13 +98,13 @@ func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queu
 	var userPolicies []*policy.Policy
 	if request.Principal.User != "" {
 		var err error
-		userPolicies, err = s.userPolicies(&request.Principal)
+		userPolicies, err = a.userPolicies(&request.Principal)
 		if err != nil {
 			return err
 		}
 	}
-	queuePolicy := s.policies.get(record)
-	s.reportDefectOf(record, queuePolicy)
+	queuePolicy := a.policies.get(record)
+	a.reportDefectOf(record, queuePolicy)
 	if c.api != nil { // the request is for a service's API, such as SNS
 		request.Service = c.api.Name
 		request.Queue = c.api.ResourceName(record)
@@ -119,7 +119,7 @@ func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queu
 		return accessDenied(c.principal, deniedAction, c.api.ResourceARN(record), decision.Reason)
 	}
 	deniedAction := "sqs:" + strings.ToLower(request.Action)
-	return accessDenied(c.principal, deniedAction, s.queueARN(record.Account, record.Name), decision.Reason)
+	return accessDenied(c.principal, deniedAction, a.config.queueARN(record.Account, record.Name), decision.Reason)
 }
 
 // principalOf returns the caller as a policy principal.
@@ -132,32 +132,32 @@ func principalOf(c *caller) policy.Principal {
 }
 
 // userPolicies returns the policies of a user or a role. It also fills in the user's tags and unique ID.
-func (s *Server) userPolicies(user *policy.Principal) (policies []*policy.Policy, err error) {
+func (a *accessControl) userPolicies(user *policy.Principal) (policies []*policy.Policy, err error) {
 	var ok bool
-	policies, user.Tags, ok = s.identities.User(user.Account, user.User)
+	policies, user.Tags, ok = a.identities.User(user.Account, user.User)
 	if !ok {
 		return nil, &auth.Error{Kind: auth.UnknownKey} // the user was deleted or disabled after the request began
 	}
-	user.UniqueID = s.identities.UniqueID(user.Account, user.User)
-	s.reportDefects(user.ARN(), policies...)
+	user.UniqueID = a.identities.UniqueID(user.Account, user.User)
+	a.reportDefects(user.ARN(), policies...)
 	return policies, nil
 }
 
 // reportDefectOf warns operators if p, the policy of a queue or a topic, does not apply as it is written. p may be nil.
-func (s *Server) reportDefectOf(record *catalog.Queue, p *policy.Policy) {
+func (a *accessControl) reportDefectOf(record *catalog.Queue, p *policy.Policy) {
 	if p.Defect() == nil {
 		return
 	}
-	owner := s.queueARN(record.Account, record.Name)
+	owner := a.config.queueARN(record.Account, record.Name)
 	if topic, _ := catalog.ParseTopicRecord(record.Name); topic != "" {
-		owner = "arn:aws:sns:" + s.config.Region + ":" + record.Account + ":" + topic
+		owner = "arn:aws:sns:" + a.config.Region + ":" + record.Account + ":" + topic
 	}
-	s.reportDefects(owner, p)
+	a.reportDefects(owner, p)
 }
 
 // reportDefects warns operators, in "chasqui status", of stored policies that do not apply as they are written, for
 // example because of an unknown condition key. owner is the ARN of the user, queue or topic that has the policies.
-func (s *Server) reportDefects(owner string, policies ...*policy.Policy) {
+func (a *accessControl) reportDefects(owner string, policies ...*policy.Policy) {
 	for _, p := range policies {
 		if p.Defect() == nil {
 			continue
@@ -166,17 +166,17 @@ func (s *Server) reportDefects(owner string, policies ...*policy.Policy) {
 		if p.HasUnknownKeys() {
 			code = health.PolicyKeyUnknown
 		}
-		s.host.Problems.Note(code, owner, "A rule in its policy does not work as written: "+p.Defect().Error())
+		a.host.Problems.Note(code, owner, "A rule in its policy does not work as written: "+p.Defect().Error())
 	}
 }
 
 // conditionValues returns the request's values for a policy condition key, which is in lower case. Few policies have
 // conditions, so the values are computed on demand.
-func (s *Server) conditionValues(c *caller, key string) []string {
+func (a *accessControl) conditionValues(c *caller, key string) []string {
 	value := ""
 	switch key {
 	case "aws:currenttime", "aws:epochtime", "aws:requestedregion":
-		return s.globalConditionValues(key)
+		return a.globalConditionValues(key)
 	case "aws:multifactorauthpresent":
 		// As at AWS, this key exists only for a session that a user has opened. It is absent for an access key, and for a
 		// session from a web identity token. chasqui has no multi-factor authentication, so the value is never true.
@@ -194,11 +194,11 @@ func (s *Server) conditionValues(c *caller, key string) []string {
 	case "aws:useragent":
 		value = c.httpRequest.UserAgent()
 	case "aws:sourceip":
-		if !s.config.BehindHTTPProxy { // otherwise the address is that of the proxy
+		if !a.config.BehindHTTPProxy { // otherwise the address is that of the proxy
 			value = addressOf(c.httpRequest.RemoteAddr)
 		}
 	case "aws:principalorgid":
-		value = s.identities.Organisation(c.account)
+		value = a.identities.Organisation(c.account)
 	default:
 		return c.conditions[key] // values from the request's parameters, such as tags
 	}
@@ -209,14 +209,14 @@ func (s *Server) conditionValues(c *caller, key string) []string {
 }
 
 // globalConditionValues returns the values of a condition key that does not depend on the caller.
-func (s *Server) globalConditionValues(key string) []string {
+func (a *accessControl) globalConditionValues(key string) []string {
 	switch key {
 	case "aws:currenttime":
-		return []string{s.host.Clock.Now().UTC().Format(time.RFC3339)}
+		return []string{a.host.Clock.Now().UTC().Format(time.RFC3339)}
 	case "aws:epochtime":
-		return []string{strconv.FormatInt(s.host.Clock.Now().Unix(), 10)}
+		return []string{strconv.FormatInt(a.host.Clock.Now().Unix(), 10)}
 	case "aws:requestedregion":
-		return []string{s.config.Region}
+		return []string{a.config.Region}
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // file turns such a partial success into one error per entry.
 //
 // There is one special case. If a partition reports that the queue was deleted (partitions.ErrReplaced), the whole
-// request is retried (Server.retryIfStale), because the queue may have been restored since. The retry must skip the
+// request is retried (resolver.retryIfStale), because the queue may have been restored since. The retry must skip the
 // entries that the first attempt has executed, so that they are not executed and billed twice.
 
 // batchEntry identifies one entry of a request's batch.

@@ -170,7 +170,7 @@ func (s *Server) newCaller(r *http.Request) caller {
 	c := caller{
 		requestState: requestState{account: s.config.DefaultAccount, traceContext: traceOf(r.Header)},
 		httpRequest:  r,
-		authDisabled: s.identities == nil,
+		authDisabled: s.access.identities == nil,
 		baseURL:      s.config.PublicURL,
 		remoteAddr:   r.RemoteAddr,
 		claimedKeyID: accessKeyIDIn(r.Header.Get("Authorization")),

@@ -46,16 +46,16 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 		responseBody, err = encodeForVisitor(c, action, response)
 	}
 	if err == nil {
-		s.recordRequest(r.Context(), c, action, nil, nil, len(responseBody))
+		s.observer.recordRequest(r.Context(), c, action, nil, nil, len(responseBody))
 		return http.StatusOK, responseBody
 	}
 
 	apiErr := requestError(action, err)
-	s.auditRejection(r, c, action, apiErr, err)
+	s.observer.auditRejection(r, c, action, apiErr, err)
 	apiErr = c.translateError(apiErr)
 	fault := apiErr.Fault()
 	responseBody = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
-	s.recordRequest(r.Context(), c, action, apiErr, err, len(responseBody))
+	s.observer.recordRequest(r.Context(), c, action, apiErr, err, len(responseBody))
 	return fault.Status, responseBody
 }
 
@@ -70,15 +70,15 @@ func encodeForVisitor(c *caller, action *protocol.Action, response protocol.Resp
 // Permit returns an error unless the cached policies allow a visitor to execute an action on a queue. It executes
 // nothing.
 func (s *Server) Permit(r *http.Request, v *Visitor, action string, record *catalog.Queue) error {
-	if s.identities == nil || v.Operator != "" {
+	if s.access.identities == nil || v.Operator != "" {
 		return nil
 	}
 	c := &caller{requestState: requestState{account: v.Account}, principal: v.Principal, httpRequest: r,
 		remoteAddr: r.RemoteAddr}
-	if err := s.evaluatePolicies(c, action, record); err != nil {
+	if err := s.access.evaluatePolicies(c, action, record); err != nil {
 		return err
 	}
-	s.noteConsoleUse(c, action, record)
+	s.observer.noteConsoleUse(c, action, record)
 	return nil
 }
 

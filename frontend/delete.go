@@ -71,7 +71,7 @@ func (s *Server) applyToMessage(ctx context.Context, c *caller, kind queue.Kind,
 		return nil, err
 	}
 	entries := []handleEntry{entry}
-	consumerStats := func() *consumers.Consumer { return s.consumerStats(c, record) }
+	consumerStats := func() *consumers.Consumer { return s.observer.consumerStats(c, record) }
 	if err := s.applyEntries(ctx, &c.requestState, record, kind, entries, consumerStats, c); err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 	if err != nil {
 		return nil, err
 	}
-	consumerStats := func() *consumers.Consumer { return s.consumerStats(c, record) }
+	consumerStats := func() *consumers.Consumer { return s.observer.consumerStats(c, record) }
 	return s.applyBatch(ctx, &c.requestState, record, action, kind, entries, consumerStats, c)
 }
 
@@ -228,7 +228,7 @@ func (s *Server) decodeHandles(ctx context.Context, state *requestState, record 
 		}
 
 		// If the record is stale, the handle may belong to a new queue of the same name.
-		entry.err = s.confirmRejection(ctx, state, err)
+		entry.err = s.resolver.confirmRejection(ctx, state, err)
 		if errors.Is(entry.err, partitions.ErrChanged) {
 			return nil, entry.err
 		}
@@ -270,7 +270,7 @@ func (s *Server) applyHandles(ctx context.Context, state *requestState, record *
 	changes := make([]partitions.VisibilityChange, len(entries))
 	for i, entry := range entries {
 		// A cancelled move would make the message visible at once, instead of after its backoff.
-		mayMove := entry.explicitFailure && !s.lacksDeadLetterQueue(ctx, record)
+		mayMove := entry.explicitFailure && !s.redrives.LacksTarget(ctx, record)
 		changes[i] = partitions.VisibilityChange{
 			Handle:       entry.handle,
 			VisibilityMs: entry.visibilityMs,

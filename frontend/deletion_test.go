@@ -17,6 +17,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/redrivewatch"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -309,7 +310,7 @@ func restoreAQueueWhoseDeadLetterQueueIsGone(t *testing.T) {
 	require.Equal(t, []string{"a"}, frontendtest.Bodies(s.Receive(url, "VisibilityTimeout", 0)))
 	require.Equal(t, []string{"a"}, frontendtest.Bodies(s.Receive(url, "VisibilityTimeout", 0)), "it cannot move")
 	w.restore(t, "dead")
-	time.Sleep(targetLookupInterval)
+	time.Sleep(redrivewatch.LookupInterval)
 	require.Equal(t, []any{url}, sources())
 	require.Empty(t, s.Receive(url, "VisibilityTimeout", 0))
 	require.NoError(t, w.Move())

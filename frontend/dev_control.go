@@ -77,7 +77,7 @@ func (s *Server) admitControl(r *http.Request) (url.Values, error) {
 	body, err := s.readSignedBody(&c, r)
 	if err != nil {
 		apiErr := requestError(nil, err)
-		s.auditRejection(r, &c, nil, apiErr, err)
+		s.observer.auditRejection(r, &c, nil, apiErr, err)
 		return nil, &ControlError{Status: apiErr.Fault().Status, Text: apiErr.Message}
 	}
 	isRoot := c.principal.Root() && c.principal.Account() == s.config.DefaultAccount
@@ -94,7 +94,7 @@ func (s *Server) admitControl(r *http.Request) (url.Values, error) {
 
 // readSignedBody reads the body of a request, and authenticates the caller.
 func (s *Server) readSignedBody(c *caller, r *http.Request) ([]byte, error) {
-	claim, key, err := s.parseCredentials(r)
+	claim, key, err := s.access.parseCredentials(r)
 	if err != nil {
 		return nil, err
 	}
@@ -102,5 +102,5 @@ func (s *Server) readSignedBody(c *caller, r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return body, s.authenticate(c, r, claim, key, body)
+	return body, s.access.authenticate(c, r, claim, key, body)
 }

@@ -12,7 +12,7 @@
 //     stores partitions of many queues.
 //   - The level is the protocol version on which all hosts of the cluster agree. During a rolling upgrade, a feature
 //     stays off until the level reaches its constant in package feature.
-//   - A service is a feature that is built on the queues, such as topics or webhooks.
+//   - A service is a feature that is built on the queues, such as topics, webhooks or the operator's actions.
 //   - A leaderless queue is replicated without Raft (record.HasLeader is false). A log is a queue that keeps its
 //     messages, and a consumer group is a queue that reads a log (record.LogID is set for both).
 //   - A schedule is a message that its queue sends repeatedly.
@@ -22,8 +22,20 @@
 //     for operators, which "chasqui status" shows.
 //
 // Throughout the package, s is the Server and c is the caller: the state of one request. s.records is the cache of
-// records, and s.catalog bypasses it. s.identities is nil if authentication is off, and c.api is nil unless the request
-// is for a service's own API, such as SNS. In a message, the field Receive is its receive count.
+// records, and s.catalog bypasses it. c.api is nil unless the request is for a service's own API, such as SNS. In a
+// message, the field Receive is its receive count.
+//
+// # The parts of the server
+//
+// The Server reads requests and executes the actions. It has four parts, which neither know it nor reach messages:
+//
+//	resolver       finds the record of a queue, and detects a stale one (limit_metadata.go, resolve.go)
+//	accessControl  verifies signatures, and evaluates policies (auth.go)
+//	authorizer     knows which permissions each action needs (auth_actions.go)
+//	observer       records requests in logs, metrics, traces and bills (observe.go)
+//
+// Parts that need not know a request's state are packages below this one, such as audit, failures, rejections and
+// redrivewatch.
 //
 // # Compatibility with SQS
 //
@@ -105,7 +117,6 @@
 //
 //	redrive_policy.go     the attributes RedrivePolicy and RedriveAllowPolicy
 //	redrive_missing.go    reports a missing dead-letter queue after all other mistakes
-//	redrive_watch.go      keeps delivering the messages whose dead-letter queue has been deleted
 //	redrive_tasks.go      StartMessageMoveTask, CancelMessageMoveTask and ListMessageMoveTasks
 //	redrive_origins.go    lists where dead letters come from
 //	redrive_retention.go  the retention of dead-letter queues that chasqui creates itself
@@ -125,12 +136,13 @@
 //
 // Observability:
 //
-//	observe_accesslog.go     records each finished request, and writes the access log
+//	observe.go               records each finished request
+//	observe_accesslog.go     writes the access log
 //	observe_metrics.go       the metrics of the frontend
 //	observe_queuemetrics.go  the metrics of queues, for their owners
 //	observe_traces.go        distributed tracing
-//	observe_failures.go      warns of queues whose requests fail
-//	observe_rejections.go    warns of clients that are rejected repeatedly
+//	observe_failures.go      counts the requests that fail through the server's fault
+//	observe_rejections.go    counts the requests that are rejected
 //	observe_consumers.go     who sends to a queue and who receives from it
 //	observe_balance.go       where a queue's messages went
 //	observe_keyuses.go       what each access key is used for
@@ -148,6 +160,7 @@
 //	service_calls.go     the calls from services to the server
 //	service_endpoint.go  requests in a service's own format, such as webhooks
 //	service_workers.go   gives background workers access to queues
+//	service_append.go    stores the messages that services have made
 //
 // The core still knows a little about services. serviceOnlySettings (attributes.go) lists their attributes, to reject
 // them if the service is absent. Topics are stored as queues, so ListQueues hides them, policy.go tells their policies

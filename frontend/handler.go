@@ -55,7 +55,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var failure *apierror.Error
 	if err != nil {
 		failure = requestError(action, err)
-		s.auditRejection(r, &c, action, failure, err)
+		s.observer.auditRejection(r, &c, action, failure, err)
 	}
 	if c.api != nil { // the request is for a service's API (SNS, STS), not for SQS
 		failure = c.translateError(failure)
@@ -75,7 +75,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status, body = s.encodeError(&c, codec, header, failure)
 	}
 
-	s.recordRequest(r.Context(), &c, action, failure, err, len(body.bytes))
+	s.observer.recordRequest(r.Context(), &c, action, failure, err, len(body.bytes))
 	if c.dropResponse { // a fault that was injected to test clients: the response is lost
 		panic(http.ErrAbortHandler) // net/http closes the connection
 	}
@@ -130,7 +130,7 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 	if serveByRoutes(s.services.anyOriginRoutes, w, r) { // exempt from the cross-origin check, such as webhooks
 		return true, nil
 	}
-	if err := s.checkOrigin(w.Header(), r); err != nil {
+	if err := s.access.checkOrigin(w.Header(), r); err != nil {
 		if err == errCrossOrigin && s.services.allowsCrossOrigin(r) {
 			return false, nil // such as an SNS link to confirm or unsubscribe, opened from a mail
 		}
@@ -141,11 +141,11 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 		return true, nil
 	}
 	// Registered pages imitate the health and statistics pages of LocalStack and ElasticMQ.
-	if s.servePreflight(w, r) || s.serveRegisteredPage(w, r) || serveByRoutes(s.services.routes, w, r) {
+	if servePreflight(w, r) || s.serveRegisteredPage(w, r) || serveByRoutes(s.services.routes, w, r) {
 		return true, nil
 	}
 	// The pages above have no effect and no secret, and some monitors call them with the headers of a browser.
-	if err := s.checkBrowser(r); err != nil {
+	if err := s.access.checkBrowser(r); err != nil {
 		if s.services.allowsCrossOrigin(r) {
 			return false, nil
 		}
@@ -218,7 +218,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 		return nil, nil, apierror.ErrOverloaded
 	}
 
-	claim, key, err := s.parseCredentials(r) // claim is the parsed, not yet verified signature
+	claim, key, err := s.access.parseCredentials(r) // claim is the parsed, not yet verified signature
 	if err != nil {
 		return action, nil, err
 	}
@@ -226,7 +226,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 	if err != nil {
 		return action, nil, err
 	}
-	if err := s.authenticate(c, r, claim, key, body); err != nil {
+	if err := s.access.authenticate(c, r, claim, key, body); err != nil {
 		return action, nil, err
 	}
 
@@ -248,7 +248,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	if r.Method != http.MethodPost && r.Method != http.MethodGet {
 		return nil, nil, errUnknownOperation
 	}
-	claim, key, err := s.parseCredentials(r)
+	claim, key, err := s.access.parseCredentials(r)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -270,7 +270,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	c.wantsJSON = strings.EqualFold(form.Text("ContentType"), "JSON")
 	action, isKnownAction := c.actionNamed(name) // an unknown action is reported only after the authentication
 
-	if err := s.authenticate(c, r, claim, key, body); err != nil {
+	if err := s.access.authenticate(c, r, claim, key, body); err != nil {
 		return action, nil, err
 	}
 	// Old SDKs put a signature of an earlier version into the parameters. With authentication on, that is rejected.

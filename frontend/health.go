@@ -66,7 +66,7 @@ func (s *Server) probeMetadata() error {
 		}
 		s.probe.finish(err)
 	}
-	if due && !s.tasks.Go("probe", runProbe) {
+	if due && !s.host.Tasks.Go("probe", runProbe) {
 		s.probe.finish(lastErr) // the task has not started, because the server is closing
 	}
 	return lastErr
@@ -98,7 +98,7 @@ func (s *Server) Ready(ctx context.Context) (ready bool, detail string) {
 // probeLeaders probes the Raft leaders of the slots, and probeLeaderless probes the hosts of leaderless queues.
 // MonitorReach must be called at most once.
 func (s *Server) MonitorReach(probeLeaders, probeLeaderless reach.Probe) *reach.Monitor {
-	s.tasks.Go("reach", func(ctx context.Context) { s.reach.Run(ctx, s.host, probeLeaders, probeLeaderless) })
+	s.host.Tasks.Go("reach", func(ctx context.Context) { s.reach.Run(ctx, s.host, probeLeaders, probeLeaderless) })
 	return &s.reach
 }
 

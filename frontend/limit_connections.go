@@ -15,6 +15,7 @@ import (
 	"chasqui/frontend/connlimit"
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/proxyheader"
+	"chasqui/node"
 )
 
 // This file wraps each client connection, to protect the server from clients that are idle, slow or too many. Every
@@ -37,7 +38,8 @@ const (
 // evicted while it is idle or slow, but not while its request is being executed.
 type connection struct {
 	net.Conn
-	server *Server
+	clock  node.Clock
+	config *Config
 	origin proxyheader.Origin
 	permit *connlimit.Permit
 	// writing says that a Write is in progress.
@@ -59,13 +61,16 @@ type connection struct {
 }
 
 // connect acquires a permit for conn and wraps it. It returns nil if no permit is available.
-func (s *Server) connect(conn net.Conn, origin proxyheader.Origin) *connection {
-	c := &connection{Conn: conn, server: s, origin: origin, evicted: make(chan struct{}), unused: true, idle: true}
+func (l *listener) connect(conn net.Conn, origin proxyheader.Origin) *connection {
+	c := &connection{
+		Conn: conn, clock: l.host.Clock, config: l.config, origin: origin,
+		evicted: make(chan struct{}), unused: true, idle: true,
+	}
 	source := origin.ClientPrefix()
-	if s.config.BehindHTTPProxy { // the address is that of the proxy
+	if l.config.BehindHTTPProxy { // the address is that of the proxy
 		source = netip.Prefix{}
 	}
-	c.permit = s.conns.Acquire(source, c.evict)
+	c.permit = l.conns.Acquire(source, c.evict)
 	if c.permit == nil {
 		return nil
 	}
@@ -95,7 +100,7 @@ func (c *connection) Read(p []byte) (int, error) {
 
 	if c.unused { // the connection's first bytes: from now on ReadTimeout applies, and not the longer IdleTimeout
 		c.unused = false
-		if err := c.Conn.SetReadDeadline(c.server.host.Clock.Now().Add(c.server.config.ReadTimeout)); err != nil {
+		if err := c.Conn.SetReadDeadline(c.clock.Now().Add(c.config.ReadTimeout)); err != nil {
 			return 0, err
 		}
 	}
@@ -136,7 +141,7 @@ func (c *connection) Write(p []byte) (n int, err error) {
 	defer func() { c.permit.SetBusy(busyBefore) }()
 	for n < len(p) && err == nil {
 		c.permit.SetBusy(progressTimeout)
-		if err := c.Conn.SetWriteDeadline(c.server.host.Clock.Now().Add(c.server.config.WriteTimeout)); err != nil {
+		if err := c.Conn.SetWriteDeadline(c.clock.Now().Add(c.config.WriteTimeout)); err != nil {
 			return n, err
 		}
 		var written int
@@ -151,7 +156,7 @@ func (c *connection) Write(p []byte) (n int, err error) {
 // as a used one.
 func (c *connection) SetReadDeadline(t time.Time) error {
 	if c.unused {
-		t = c.server.host.Clock.Now().Add(c.server.config.IdleTimeout)
+		t = c.clock.Now().Add(c.config.IdleTimeout)
 	}
 	return c.Conn.SetReadDeadline(t)
 }
@@ -214,7 +219,7 @@ func (c *connection) setBodyDeadline() {
 		c.beginChunk()
 	}
 	// An error means that the connection is closed. The next read fails then too.
-	_ = c.Conn.SetReadDeadline(c.server.host.Clock.Now().Add(c.server.config.ReadTimeout))
+	_ = c.Conn.SetReadDeadline(c.clock.Now().Add(c.config.ReadTimeout))
 }
 
 // suspendReading must be called before the server postpones reading a body. The client does not count as slow until
@@ -257,7 +262,7 @@ func (c *connection) pause(ctx context.Context, d time.Duration) {
 		return
 	}
 	c.permit.SetBusy(0)
-	timer := c.server.host.Clock.NewTimer(d)
+	timer := c.clock.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C():

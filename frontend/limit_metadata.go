@@ -25,7 +25,7 @@ const (
 	// changesMax is for changes of queues.
 	changesMax = 32
 	// renewalsMax is for requests that wait for the latest version of a record that is already cached
-	// (Server.renewPermits). It can be large, because requests for one record share a lookup.
+	// (resolver.renewPermits). It can be large, because requests for one record share a lookup.
 	renewalsMax = 1000
 )
 
@@ -37,31 +37,44 @@ type lookups struct {
 	records     Records
 }
 
-// initLookups creates the pools, and wraps catalog and records twice: for the caller's own queues and for foreign ones.
-// Both wrappers share the pool for changes.
-func (s *Server) initLookups(host node.Host, catalog Catalog, records Records) {
-	s.changePermits = bulkhead.NewPool(host.Clock, changesMax)
-	s.renewPermits = bulkhead.NewPool(host.Clock, renewalsMax)
+// resolver finds the records of queues for requests, and detects stale ones (resolve.go).
+type resolver struct {
+	config *Config
+	// own is for the queues of the caller's account, and foreign for those of other accounts.
+	own, foreign lookups
+	// changePermits has the permits for changes of queues, which own and foreign share.
+	changePermits *bulkhead.Pool
+	// renewPermits has the permits for requests that wait for the latest version of a cached record.
+	renewPermits *bulkhead.Pool
+}
+
+func newResolver(host node.Host, config *Config, catalog Catalog, records Records) *resolver {
+	changePermits := bulkhead.NewPool(host.Clock, changesMax)
 	newLookups := func(size int) lookups {
 		pool := bulkhead.NewPool(host.Clock, size)
-		bounded := &boundedCatalog{Catalog: catalog, readPermits: pool, changePermits: s.changePermits, random: host.Random}
+		bounded := &boundedCatalog{Catalog: catalog, readPermits: pool, changePermits: changePermits, random: host.Random}
 		return lookups{
 			readPermits: pool,
 			catalog:     bounded,
 			records:     &boundedRecords{Records: records, readPermits: pool},
 		}
 	}
-	s.lookups = newLookups(ownLookupsMax)
-	s.foreignLookups = newLookups(foreignLookupsMax)
+	return &resolver{
+		config:        config,
+		own:           newLookups(ownLookupsMax),
+		foreign:       newLookups(foreignLookupsMax),
+		changePermits: changePermits,
+		renewPermits:  bulkhead.NewPool(host.Clock, renewalsMax),
+	}
 }
 
 // lookupsFor returns the lookups that a request must use for a queue of the given account. A request that needs no
 // authorization is treated as if it came from the queue's owner.
-func (s *Server) lookupsFor(state *requestState, account string) *lookups {
+func (r *resolver) lookupsFor(state *requestState, account string) *lookups {
 	if state.needsAuthorization() && state.account != account {
-		return &s.foreignLookups
+		return &r.foreign
 	}
-	return &s.lookups
+	return &r.own
 }
 
 // withPermit calls f while it holds a permit of pool. If it gets no permit in time, it returns metadata.ErrUnavailable

@@ -74,12 +74,12 @@ func TestTheLimitOfAQueueReachesItsPartitions(t *testing.T) {
 	s.Create("q")
 	require.Equal(t, throttled, s.Fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}))
 	require.Equal(t, throttled, s.Fails("ReceiveMessage", document{"QueueUrl": "q"}))
-	require.EqualValues(t, 2, s.counters.rateLimited.Of("queue").Load())
+	require.EqualValues(t, 2, s.observer.counters.rateLimited.Of("queue").Load())
 
 	w.Refuse = func(uint16, *queue.Command) error { return backend.CapError("the account has reached its cap") }
 	require.Contains(t, s.Fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}), "its cap")
-	require.EqualValues(t, 2, s.counters.rateLimited.Of("queue").Load(), "a cap is no rate limit")
-	require.Zero(t, s.counters.rateLimited.Of("account").Load())
+	require.EqualValues(t, 2, s.observer.counters.rateLimited.Of("queue").Load(), "a cap is no rate limit")
+	require.Zero(t, s.observer.counters.rateLimited.Of("account").Load())
 }
 
 func TestNoAccountTakesMoreThanHalfOfACrowdedFrontend(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"net"
 	"sync"
 
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
+	"chasqui/node"
 )
 
 // This file accepts client connections for net/http, and finds out each client's address. A balancer begins its
@@ -17,7 +19,9 @@ import (
 // other connections.
 type listener struct {
 	net.Listener
-	server *Server
+	host   node.Host
+	config *Config
+	conns  *connlimit.Limiter
 	// ready passes connections to Accept.
 	ready  chan acceptResult
 	closed chan struct{} // closed by Close
@@ -31,9 +35,12 @@ type acceptResult struct {
 }
 
 // newListener wraps inner, and starts to accept its connections.
-func (s *Server) newListener(inner net.Listener) net.Listener {
-	l := &listener{Listener: inner, server: s, ready: make(chan acceptResult), closed: make(chan struct{})}
-	s.tasks.Go("accept", func(context.Context) { l.run() })
+func newListener(inner net.Listener, host node.Host, config *Config, conns *connlimit.Limiter) net.Listener {
+	l := &listener{
+		Listener: inner, host: host, config: config, conns: conns,
+		ready: make(chan acceptResult), closed: make(chan struct{}),
+	}
+	host.Tasks.Go("accept", func(context.Context) { l.run() })
 	return l
 }
 
@@ -46,9 +53,9 @@ func (l *listener) run() {
 			l.passToAccept(acceptResult{err: err})
 			return
 		case err != nil: // probably the process is out of file descriptors, so free one
-			l.server.conns.EvictOne()
+			l.conns.EvictOne()
 			l.passToAccept(acceptResult{err: err}) // net/http waits before it accepts again
-		case l.server.config.TrustedProxies.Includes(conn.RemoteAddr()):
+		case l.config.TrustedProxies.Includes(conn.RemoteAddr()):
 			l.readHeader(conn)
 		default:
 			l.admit(conn, proxyheader.DirectOrigin(conn))
@@ -60,19 +67,19 @@ func (l *listener) run() {
 // known, the connection holds a temporary permit under the proxy's address.
 func (l *listener) readHeader(conn net.Conn) {
 	closeConn := func() { _ = conn.Close() }
-	permit := l.server.conns.Acquire(proxyheader.DirectOrigin(conn).ClientPrefix(), closeConn)
+	permit := l.conns.Acquire(proxyheader.DirectOrigin(conn).ClientPrefix(), closeConn)
 	if permit == nil {
 		closeConn()
 		return
 	}
 	permit.SetBusy(0) // the limiter may evict the connection at any time
 
-	started := l.server.tasks.Go("read-header", func(ctx context.Context) {
+	started := l.host.Tasks.Go("read-header", func(ctx context.Context) {
 		stop := context.AfterFunc(ctx, closeConn) // interrupts the read when the server closes
 		defer stop()
-		origin, err := l.server.config.TrustedProxies.ReadOrigin(l.server.host.Clock, conn, l.server.config.IdleTimeout)
+		origin, err := l.config.TrustedProxies.ReadOrigin(l.host.Clock, conn, l.config.IdleTimeout)
 		if err != nil {
-			l.server.host.Log.Debug("connection refused", "from", conn.RemoteAddr().String(), "error", err)
+			l.host.Log.Debug("connection refused", "from", conn.RemoteAddr().String(), "error", err)
 			closeConn()
 			permit.Release()
 			return
@@ -88,7 +95,7 @@ func (l *listener) readHeader(conn net.Conn) {
 
 // admit passes a connection to Accept if it gets a permit, and closes it otherwise.
 func (l *listener) admit(conn net.Conn, origin proxyheader.Origin) {
-	c := l.server.connect(conn, origin)
+	c := l.connect(conn, origin)
 	if c == nil {
 		_ = conn.Close()
 		return

@@ -37,45 +37,45 @@ func parseLogName(a *catalog.Attributes, text string) error {
 
 // authorizeConsumerGroup checks the attributes of a new queue. If they make it a consumer group, the caller must have
 // the permission to receive from its log.
-func (s *Server) authorizeConsumerGroup(ctx context.Context, c *caller, attributes []protocol.Pair) error {
+func (a *authorizer) authorizeConsumerGroup(ctx context.Context, c *caller, attributes []protocol.Pair) error {
 	at := slices.IndexFunc(attributes, func(p protocol.Pair) bool { return p.Name == logAttribute })
 	if at < 0 {
 		return nil
 	}
-	return s.authorizeLogRead(ctx, c, c.account, attributes[at].Value)
+	return a.authorizeLogRead(ctx, c, c.account, attributes[at].Value)
 }
 
 // authorizeLogRead returns an error unless the caller may receive from the named log.
-func (s *Server) authorizeLogRead(ctx context.Context, c *caller, account, name string) error {
-	log, err := s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
+func (a *authorizer) authorizeLogRead(ctx context.Context, c *caller, account, name string) error {
+	log, err := a.resolver.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
 	if errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, metadata.ErrInvalidRequest) {
 		return nil // the catalog will reject the change itself, with a better message
 	}
 	if err != nil {
 		return fmt.Errorf("look up the log: %w", err)
 	}
-	return s.authorize(c, "ReceiveMessage", log)
+	return a.access.authorize(c, "ReceiveMessage", log)
 }
 
 // authorizeSeek checks the permissions for a seek, if attributes includes ChasquiSeek. A seek removes the messages that
 // are in the queue, so it needs the permission to purge. It may also bring in messages that are older than the queue,
 // so it needs the permission to receive from the log.
-func (s *Server) authorizeSeek(ctx context.Context, c *caller, record *catalog.Queue,
+func (a *authorizer) authorizeSeek(ctx context.Context, c *caller, record *catalog.Queue,
 	attributes []protocol.Pair) error {
 	if !slices.ContainsFunc(attributes, func(p protocol.Pair) bool { return p.Name == seekAttribute }) {
 		return nil
 	}
-	if err := s.authorize(c, "PurgeQueue", record); err != nil {
+	if err := a.access.authorize(c, "PurgeQueue", record); err != nil {
 		return err
 	}
 	logName := cmp.Or(record.Attributes.Log, record.Name) // the queue is a consumer group, or else the log itself
-	return s.authorizeLogRead(ctx, c, record.Account, logName)
+	return a.authorizeLogRead(ctx, c, record.Account, logName)
 }
 
 // checkSeekProtection is called for a request that seeks. It returns an error if the queue has deletion protection,
 // because a seek removes its messages as a purge does.
 func (s *Server) checkSeekProtection(ctx context.Context, c *caller) error {
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err == nil && record.Attributes.DeletionProtection {
 		return errPurgeProtected
 	}

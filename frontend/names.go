@@ -25,8 +25,8 @@ func (c *caller) queueURLs(account string, names []string) []string {
 
 // queueARN returns a queue's Amazon resource name. ARNs from clients, and those that are stored, may have another
 // region. To compare them, use queue.ParseARN, which ignores the region.
-func (s *Server) queueARN(account, name string) string {
-	return "arn:aws:sqs:" + s.config.Region + ":" + account + ":" + name
+func (c *Config) queueARN(account, name string) string {
+	return "arn:aws:sqs:" + c.Region + ":" + account + ":" + name
 }
 
 // nameInARN returns the queue name at the end of an ARN. A text without a colon is returned unchanged.

@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,11 +12,9 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/tracing"
-	"chasqui/node"
 )
 
-// This file records the outcome of each finished request: in the access log, in the metrics, and in the trackers that
-// warn operators about failing queues and rejected clients.
+// This file writes the access log.
 
 // AccessLog says which requests a server logs. Internal failures, which are bugs of chasqui, are always logged.
 type AccessLog string
@@ -53,46 +50,19 @@ func newLogLimiters() logLimiters {
 	}
 }
 
-// recordRequest records a finished request. err is the internal error, and apiErr is the form in which the client got
-// it. Both are nil if the client got status 200. A batch can get that status although some entries have failed.
-func (s *Server) recordRequest(ctx context.Context, c *caller, action *protocol.Action, apiErr *apierror.Error,
-	err error, responseBytes int) {
-	if err == nil && c.partialErr != nil { // a batch that some partitions have not executed counts as a failure
-		err = c.partialErr
-		apiErr = apiErrorOf(c.partialErr)
-	}
-	var took time.Duration
-	if !c.began.IsZero() { // zero if the request was rejected before it had arrived completely
-		took = node.Since(s.host.Clock, c.began) - c.waited // the wait of a long poll is no latency
-	}
-
-	outcome := outcomeOf(ctx, apiErr)
-	s.counters.count(c, action, outcome, apiErr, err, responseBytes, took)
-	isServerError := outcome == outcomeUnavailable || outcome == outcomeFault
-	// The tracker of failing queues counts the sends and receives that succeed, or fail through the server's fault.
-	if class, ok := requestClassOf(action); ok && (apiErr == nil || isServerError) {
-		s.failures.count(class, c.namedTarget, err)
-	}
-	requestOrEntryErr := cmp.Or(apiErr, c.entryErr) // a batch can succeed although an entry was rejected
-	s.countRejectedSends(c, action, requestOrEntryErr)
-	s.trackClientErrors(c, action, requestOrEntryErr, err)
-	s.noteKeyUse(c, action, apiErr)
-	s.logRequest(ctx, &c.requestState, c.namedQueue, action, apiErr, err, took)
-}
-
 // logRequest writes a request to the access log, if Config.AccessLog asks for it.
-func (s *Server) logRequest(ctx context.Context, state *requestState, nameQueue queueNamer, action *protocol.Action,
+func (o *observer) logRequest(ctx context.Context, state *requestState, nameQueue queueNamer, action *protocol.Action,
 	apiErr *apierror.Error, err error, took time.Duration) {
 	level := slog.LevelInfo
 	switch {
 	case apiErr == nil || ctx.Err() != nil: // a success, or a failure that the client has caused by disconnecting
-		logAsSlow := s.config.AccessLog == LogSlow && took >= slowAfter
-		if s.config.AccessLog != LogAll && !logAsSlow {
+		logAsSlow := o.config.AccessLog == LogSlow && took >= slowAfter
+		if o.config.AccessLog != LogAll && !logAsSlow {
 			return
 		}
 	case apiErr.Kind == apierror.InternalFailure:
 		level = slog.LevelError
-	case !s.shouldLogError(apiErr, err):
+	case !o.shouldLogError(apiErr, err):
 		return
 	case !apiErr.Kind.Sender: // the server is at fault
 		level = slog.LevelWarn
@@ -124,20 +94,20 @@ func (s *Server) logRequest(ctx context.Context, state *requestState, nameQueue 
 	if panicked, ok := errors.AsType[*panicError](err); ok {
 		attributes = append(attributes, "panic", panicked.value, "stack", string(panicked.stack))
 	}
-	s.host.Log.Log(ctx, level, "request", attributes...)
+	o.host.Log.Log(ctx, level, "request", attributes...)
 }
 
 // shouldLogError reports whether a failed request gets a line in the access log, and counts the line against its rate
 // limit. Failed authentications are left to the audit log (auditRejection), except with LogAll.
-func (s *Server) shouldLogError(apiErr *apierror.Error, err error) bool {
+func (o *observer) shouldLogError(apiErr *apierror.Error, err error) bool {
 	var authErr *auth.Error
 	switch {
-	case s.config.AccessLog == LogAll:
+	case o.config.AccessLog == LogAll:
 		return true
-	case s.config.AccessLog == LogOff || errors.As(err, &authErr):
+	case o.config.AccessLog == LogOff || errors.As(err, &authErr):
 		return false
 	case apiErr.Kind.Sender:
-		return s.logLimits.clientErrors.AllowN(s.host.Clock.Now(), 1)
+		return o.logLimits.clientErrors.AllowN(o.host.Clock.Now(), 1)
 	}
-	return s.logLimits.serverErrors.AllowN(s.host.Clock.Now(), 1)
+	return o.logLimits.serverErrors.AllowN(o.host.Clock.Now(), 1)
 }

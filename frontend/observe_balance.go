@@ -74,7 +74,7 @@ func formatCap(bytes int64) string {
 
 // countRejectedSends counts the rejected messages of a send in the queue's balance. apiErr is the error of the request
 // or of one of its batch entries, and nil if there is none.
-func (s *Server) countRejectedSends(c *caller, action *protocol.Action, apiErr *apierror.Error) {
+func (o *observer) countRejectedSends(c *caller, action *protocol.Action, apiErr *apierror.Error) {
 	if apiErr == nil || action == nil {
 		return
 	}
@@ -97,7 +97,7 @@ func (s *Server) countRejectedSends(c *caller, action *protocol.Action, apiErr *
 		name = c.auditQueue
 	}
 	// The count is reported to the slot of the queue's first partition. A queue that is not cached is not counted.
-	if record, ok := s.records.Cached(account, name); ok && record != nil {
-		s.consumers.CountDeliveries(record.ID, record.Slots[0], backend.Deliveries{Refused: uint64(messages)})
+	if record, ok := o.records.Cached(account, name); ok && record != nil {
+		o.consumers.CountDeliveries(record.ID, record.Slots[0], backend.Deliveries{Refused: uint64(messages)})
 	}
 }

@@ -20,7 +20,7 @@ var countedBySlots = map[string]bool{
 }
 
 // bill counts a successful request, unless the slots count it. Requests of operators are free.
-func (s *Server) bill(c *caller, action string, response protocol.Response) {
+func (o *observer) bill(c *caller, action string, response protocol.Response) {
 	if c.isOperator() {
 		return
 	}
@@ -48,7 +48,7 @@ func (s *Server) bill(c *caller, action string, response protocol.Response) {
 	if !c.needsAuthorization() || isAnonymous {
 		count.Payer = count.Account
 	}
-	s.bills.Add(count)
+	o.bills.Add(count)
 }
 
 // payerOf returns the account that pays for a request. If the caller has assumed an IAM role, the result names the role

@@ -21,16 +21,16 @@ import (
 
 // consumerStats returns the counts of the caller's receives and deletes in a queue, or nil if the caller is not
 // counted.
-func (s *Server) consumerStats(c *caller, record *catalog.Queue) *consumers.Consumer {
-	return s.clientStatsOf(c, record, asConsumer)
+func (o *observer) consumerStats(c *caller, record *catalog.Queue) *consumers.Consumer {
+	return o.clientStatsOf(c, record, asConsumer)
 }
 
 // countSent counts messages that a caller has sent to a queue.
-func (s *Server) countSent(c *caller, record *catalog.Queue, messages int) {
+func (o *observer) countSent(c *caller, record *catalog.Queue, messages int) {
 	if messages == 0 {
 		return
 	}
-	if sender := s.clientStatsOf(c, record, asSender); sender != nil {
+	if sender := o.clientStatsOf(c, record, asSender); sender != nil {
 		sender.Send(messages, c.began)
 	}
 }
@@ -46,7 +46,7 @@ const (
 
 // clientStatsOf returns the caller's counts in a queue. It returns nil for a request without a client connection, such
 // as one from the web console. The connection caches the result, so most requests need no lock.
-func (s *Server) clientStatsOf(c *caller, record *catalog.Queue, role clientRole) *consumers.Consumer {
+func (o *observer) clientStatsOf(c *caller, record *catalog.Queue, role clientRole) *consumers.Consumer {
 	slot := record.Slots[0] // the slot to which the counts are reported
 	// Temporary access keys change with each session, so the session's name identifies the client better.
 	key := cmp.Or(c.principal.RoleAndSession(), c.claimedKeyID)
@@ -62,7 +62,7 @@ func (s *Server) clientStatsOf(c *caller, record *catalog.Queue, role clientRole
 
 	id.Address, _, _ = net.SplitHostPort(c.remoteAddr) // "" behind an HTTP proxy
 	userAgent := cmp.Or(c.httpRequest.UserAgent(), c.httpRequest.Header.Get("X-Amz-User-Agent"))
-	conn.clientStats[role] = s.consumers.Find(id, slot, userAgent)
+	conn.clientStats[role] = o.consumers.Find(id, slot, userAgent)
 	return conn.clientStats[role]
 }
 
@@ -135,7 +135,7 @@ func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, s
 			AccessKey: report.Key, Address: report.Address, Client: report.Client,
 			LastSeen: time.UnixMilli(report.LastMs).UTC(),
 		}
-		s.addKeyOwner(&client, record)
+		s.access.addKeyOwner(&client, record)
 		if report.Sends {
 			view.Senders = append(view.Senders, newSenderView(client, report))
 		} else {
@@ -165,11 +165,11 @@ func newConsumerView(client clientView, report *backend.Consumer) consumerView {
 }
 
 // addKeyOwner sets the Account and User of a client of a queue, if its access key is still valid.
-func (s *Server) addKeyOwner(client *clientView, record *catalog.Queue) {
-	if s.identities == nil {
+func (a *accessControl) addKeyOwner(client *clientView, record *catalog.Queue) {
+	if a.identities == nil {
 		return
 	}
-	key, err := s.identities.Key(client.AccessKey)
+	key, err := a.identities.Key(client.AccessKey)
 	if err != nil {
 		return
 	}

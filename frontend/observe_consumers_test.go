@@ -42,7 +42,7 @@ func TestConsumersAreKnownToEveryFrontend(t *testing.T) {
 
 		var reported []backend.Consumer
 		for _, frontend := range []*served{one, two} {
-			reports := frontend.consumers.Reports()
+			reports := frontend.observer.consumers.Reports()
 			require.Len(t, reports, 1)
 			reported = append(reported, reports[0].Found...)
 		}

@@ -19,49 +19,49 @@ const (
 
 // RecordKeyUses makes the server note the requests of each access key in a table. It must be called before the first
 // request.
-func (s *Server) RecordKeyUses(table *keyuses.Table) { s.keyUses = table }
+func (s *Server) RecordKeyUses(table *keyuses.Table) { s.observer.keyUses = table }
 
 // noteKeyUse records a finished request. apiErr is nil if it has succeeded.
 //
 // The queue of a rejected request is not recorded. Otherwise a client could displace its real uses with invented names.
-func (s *Server) noteKeyUse(c *caller, action *protocol.Action, apiErr *apierror.Error) {
-	if s.keyUses == nil || c.principal.KeyID() == "" {
+func (o *observer) noteKeyUse(c *caller, action *protocol.Action, apiErr *apierror.Error) {
+	if o.keyUses == nil || c.principal.KeyID() == "" {
 		return
 	}
 	mayBeExecuted := apiErr == nil || (!apiErr.Kind.Sender && c.authorized)
 	switch {
 	case action == nil || !mayBeExecuted:
-		s.addKeyUse(c, catalog.RejectedRequests, "", "")
+		o.addKeyUse(c, catalog.RejectedRequests, "", "")
 	case action.Name == protocol.TraceAction: // it may name a topic; the search has recorded what it has read
-		s.addKeyUse(c, action.Name, "", "")
+		o.addKeyUse(c, action.Name, "", "")
 	case c.authorizedQueue != nil: // the common case, which need not parse the queue's URL again
-		s.addKeyUse(c, action.Name, c.authorizedQueue.Account, c.authorizedQueue.Name)
+		o.addKeyUse(c, action.Name, c.authorizedQueue.Account, c.authorizedQueue.Name)
 	case c.moveSource != nil:
-		s.addKeyUse(c, action.Name, c.moveSource.Account, c.moveSource.Name)
+		o.addKeyUse(c, action.Name, c.moveSource.Account, c.moveSource.Name)
 	default:
 		account, name := c.namedTarget()
-		s.addKeyUse(c, action.Name, account, name)
+		o.addKeyUse(c, action.Name, account, name)
 	}
 }
 
 // noteConsoleUse records that the console was allowed an action for a visitor. The action itself is left out, because
 // the console also asks in order to enable its buttons. The queue is recorded if the page may show its messages.
-func (s *Server) noteConsoleUse(c *caller, allowed string, record *catalog.Queue) {
+func (o *observer) noteConsoleUse(c *caller, allowed string, record *catalog.Queue) {
 	if allowed == "ReceiveMessage" {
-		s.addKeyUse(c, consoleAction, record.Account, record.Name)
+		o.addKeyUse(c, consoleAction, record.Account, record.Name)
 	} else {
-		s.addKeyUse(c, consoleAction, "", "")
+		o.addKeyUse(c, consoleAction, "", "")
 	}
 }
 
 // addKeyUse records an action on a queue, a topic or a role, unless the caller has no verified access key.
-func (s *Server) addKeyUse(c *caller, action, account, resource string) {
-	s.addServiceUse(c, c.apiName(), action, account, resource)
+func (o *observer) addKeyUse(c *caller, action, account, resource string) {
+	o.addServiceUse(c, c.apiName(), action, account, resource)
 }
 
 // addServiceUse is addKeyUse for a resource of the named API, which need not be that of the request.
-func (s *Server) addServiceUse(c *caller, service, action, account, resource string) {
-	if s.keyUses == nil || c.principal.KeyID() == "" {
+func (o *observer) addServiceUse(c *caller, service, action, account, resource string) {
+	if o.keyUses == nil || c.principal.KeyID() == "" {
 		return
 	}
 	request := keyuses.Request{Principal: c.principal, Action: action}
@@ -73,5 +73,5 @@ func (s *Server) addServiceUse(c *caller, service, action, account, resource str
 	if from, err := netip.ParseAddrPort(c.remoteAddr); err == nil {
 		request.From = from.Addr().Unmap().WithZone("")
 	}
-	s.keyUses.Add(&request)
+	o.keyUses.Add(&request)
 }

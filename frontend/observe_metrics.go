@@ -89,7 +89,7 @@ func outcomeOf(ctx context.Context, apiErr *apierror.Error) string {
 
 // Metrics adds the server's metrics to a Prometheus page.
 func (s *Server) Metrics(page *metrics.Page) {
-	m := &s.counters
+	m := &s.observer.counters
 	page.AddCounters("chasqui_requests_total", &m.requests)
 	page.AddCounters("chasqui_request_errors_total", &m.errors)
 	page.AddHistograms("chasqui_request_duration_seconds", &m.durations)
@@ -97,9 +97,9 @@ func (s *Server) Metrics(page *metrics.Page) {
 	page.Add("chasqui_long_polls", float64(s.admission.longPolls.Load()))
 	page.Add("chasqui_request_bytes_total", float64(m.bytesIn.Load()), "in")
 	page.Add("chasqui_request_bytes_total", float64(m.bytesOut.Load()), "out")
-	s.readPermits.Metrics(page, "metadata-own-queues")
-	s.foreignLookups.readPermits.Metrics(page, "metadata-foreign-queues")
-	s.changePermits.Metrics(page, "metadata-changes")
+	s.resolver.own.readPermits.Metrics(page, "metadata-own-queues")
+	s.resolver.foreign.readPermits.Metrics(page, "metadata-foreign-queues")
+	s.resolver.changePermits.Metrics(page, "metadata-changes")
 	page.AddCounters("chasqui_rate_limited_total", &m.rateLimited)
 	page.AddCounters("chasqui_auth_failures_total", &m.authFailures)
 }

@@ -39,7 +39,7 @@ func (s *Server) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	}
 
 	apiErr := requestError(nil, err)
-	s.auditRejection(r, &c, nil, apiErr, err)
+	s.observer.auditRejection(r, &c, nil, apiErr, err)
 	fault := apiErr.Fault()
 	if _, ok := errors.AsType[*auth.Error](err); ok {
 		w.Header().Set("WWW-Authenticate", `Basic realm="id and secret of an access key"`)
@@ -59,9 +59,10 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 	if err != nil {
 		return nil, invalidParameterText(err.Error())
 	}
-	if err := s.authenticateScrape(r, c); err != nil {
+	if err := s.access.authenticateScrape(r, c); err != nil {
 		return nil, err
 	}
+	s.observer.addKeyUse(c, scrapeAction, "", "")
 
 	ctx, cancel := context.WithTimeout(r.Context(), s.config.RequestTimeout)
 	defer cancel()
@@ -87,7 +88,7 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 			PerMessage: activity[q.ID].PerMessage(), NowMs: nowMs, Caps: q.Caps, DeadLetters: q.Outcomes.Dead,
 		}
 		// AllQueues also returns the queues whose account is not known yet, so check the account again.
-		if q.Account == c.account && s.maySeeMetrics(c, q.Name) {
+		if q.Account == c.account && s.access.maySeeMetrics(c, q.Name) {
 			rows = filter.Append(rows, row)
 		}
 	}
@@ -97,15 +98,15 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 
 // authenticateScrape verifies a scrape's credentials if authentication is on, and sets the caller's principal and
 // account.
-func (s *Server) authenticateScrape(r *http.Request, c *caller) error {
-	if s.identities == nil {
+func (a *accessControl) authenticateScrape(r *http.Request, c *caller) error {
+	if a.identities == nil {
 		return nil
 	}
 	if !connectionOf(r).clientOrigin().TLS {
 		return errMetricsNeedTLS
 	}
 	id, secret, _ := r.BasicAuth()
-	key, err := s.identities.Key(id)
+	key, err := a.identities.Key(id)
 	if err != nil {
 		return err
 	}
@@ -114,13 +115,12 @@ func (s *Server) authenticateScrape(r *http.Request, c *caller) error {
 		return err
 	}
 	c.account = c.principal.Account()
-	s.addKeyUse(c, scrapeAction, "", "")
 	return nil
 }
 
 // maySeeMetrics reports whether the caller may see the series of a queue in its account. Unlike authorizeByName, it
 // does not refresh the cached policies after a denial, because one page may omit thousands of queues.
-func (s *Server) maySeeMetrics(c *caller, queue string) bool {
-	return s.identities == nil ||
-		s.evaluatePolicies(c, "GetQueueAttributes", &catalog.Queue{Account: c.account, Name: queue}) == nil
+func (a *accessControl) maySeeMetrics(c *caller, queue string) bool {
+	return a.identities == nil ||
+		a.evaluatePolicies(c, "GetQueueAttributes", &catalog.Queue{Account: c.account, Name: queue}) == nil
 }

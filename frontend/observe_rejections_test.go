@@ -12,7 +12,16 @@ import (
 
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/policy"
-	"chasqui/node/health"
+)
+
+// When package rejections shows a notice, and for how long.
+const (
+	noticeAfterCount    = 3
+	noticeAfter         = 5 * time.Second
+	noticeAfterForReads = time.Minute
+	noticeLifetimeMin   = 15 * time.Second
+	recoveredAfter      = 5 * time.Second
+	streaksPerClientMax = 8
 )
 
 func TestAClientThatIsRefusedAgainAndAgainIsNamed(t *testing.T) {
@@ -151,27 +160,6 @@ func TestAStrangerCausesNoNotice(t *testing.T) {
 			guesser.MayNot("SendMessage", send)
 		})
 		require.Empty(t, w.Notices(t))
-		require.Zero(t, serverOf(root).rejectedClients.clientCount.Load())
-	})
-}
-
-func TestRefusedClientsHaveLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		r, queue := newRejectedClients(w.Host), 0
-		frontendtest.Repeat(2*noticeAfter+streaksPerClientMax*time.Second, func() {
-			for i := range trackedClientsMax + 1 {
-				queue++ // no request comes twice
-				r.noteRejection(clientID{user: fmt.Sprint(i)}, requestKind{"SendMessage", fmt.Sprint(queue)},
-					rejection{code: health.ClientRefused, client: fmt.Sprint(i)})
-			}
-		})
-		require.Len(t, w.Host.Problems.Problems(), noticeSubjectsMax+1)
-		require.Contains(t, w.Notices(t), overflowSubject)
-		require.Len(t, r.streaks, trackedClientsMax)
-		require.Len(t, r.streaks[clientID{user: "0"}], streaksPerClientMax+1)
-		time.Sleep(streakRetention)
-		r.noteSuccess(clientID{}, requestKind{})
-		require.Zero(t, r.clientCount.Load())
+		require.True(t, serverOf(root).observer.rejectedClients.IsEmpty())
 	})
 }

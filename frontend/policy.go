@@ -55,7 +55,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 		return text, nil
 	}
 	parsed := loadPolicy(account, name, text)
-	if s.identities == nil { // authentication is off
+	if s.access.identities == nil { // authentication is off
 		if err := parsed.Refusal(); err != nil { // Refusal says why a new policy is not acceptable
 			s.host.Log.Warn("this queue policy would be rejected with --auth on", "queue", name, "error", err)
 		}
@@ -73,7 +73,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 	// An acceptable policy may have a part without effect. The API cannot return a warning, so log it.
 	if warning := parsed.Warning(); rejection == nil && warning != nil {
 		s.host.Log.Warn("part of a policy has no effect", "account", account, "queue", name, "error", warning)
-		s.reportDefectOf(&catalog.Queue{Account: account, Name: name}, parsed)
+		s.access.reportDefectOf(&catalog.Queue{Account: account, Name: name}, parsed)
 	}
 	// In the common case, the policy is valid, and no principal has an ARN with a path, such as role/service-role/w. The
 	// result then does not depend on the stored policy.
@@ -99,7 +99,7 @@ func (s *Server) preparePolicy(ctx context.Context, account, name, text string) 
 		s.host.Log.Warn("a stored policy is declared again, and would be rejected as a new policy", "account", account,
 			"queue", name, "error", rejection)
 	}
-	s.reportDefectOf(record, s.policies.get(record))
+	s.access.reportDefectOf(record, s.access.policies.get(record))
 	addDeletedUsers(uniqueIDs, loadPolicy(account, name, stored))
 	return withUniqueIDs(record, text, uniqueIDs)
 }
@@ -213,9 +213,9 @@ func PolicyDefect(record *catalog.Queue, hasAccount func(account string) (bool, 
 
 // policyForClients returns a stored policy as clients see it. As at AWS, an existing user appears as an ARN, and a
 // deleted user as the unique ID.
-func (s *Server) policyForClients(text string) string {
+func (a *accessControl) policyForClients(text string) string {
 	return catalog.ReplaceUsers(text, func(user catalog.IdentityID, arn, uniqueID string) string {
-		if uniqueID == "" || s.identities == nil || s.identities.UniqueID(user.Account, user.User) == uniqueID {
+		if uniqueID == "" || a.identities == nil || a.identities.UniqueID(user.Account, user.User) == uniqueID {
 			return arn
 		}
 		return uniqueID
@@ -225,7 +225,7 @@ func (s *Server) policyForClients(text string) string {
 // findIdentity returns the record of a user, or of the account if user is "". It returns nil if there is none. The
 // lookup takes one of the permits for changes of queues.
 func (s *Server) findIdentity(ctx context.Context, account, user string) (*catalog.Identity, error) {
-	return withPermit(ctx, s.changePermits, func() (*catalog.Identity, error) {
-		return s.identities.Find(ctx, account, user)
+	return withPermit(ctx, s.resolver.changePermits, func() (*catalog.Identity, error) {
+		return s.access.identities.Find(ctx, account, user)
 	})
 }

@@ -90,7 +90,7 @@ func (s *Server) validateNewPermission(ctx context.Context, req *protocol.AddPer
 
 	for _, account := range req.Accounts {
 		exists := isAccount(account)
-		if exists && s.identities != nil { // without authentication, any account number is accepted
+		if exists && s.access.identities != nil { // without authentication, any account number is accepted
 			found, err := s.findIdentity(ctx, account, "")
 			if err != nil {
 				return err
@@ -134,7 +134,7 @@ func (s *Server) changePolicy(ctx context.Context, c *caller, queueURL string,
 		if err != nil {
 			return nil, apierror.InvalidAttribute("Policy", "")
 		}
-		if err := edit(s.queueARN(account, name), document); err != nil {
+		if err := edit(s.config.queueARN(account, name), document); err != nil {
 			return nil, err
 		}
 

@@ -147,7 +147,7 @@ func (s *Server) getQueueURL(ctx context.Context, c *caller,
 	if !validQueueName(req.QueueName) || !isAccount(account) {
 		return nil, errQueueDoesNotExist
 	}
-	record, err := s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, req.QueueName)
+	record, err := s.resolver.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, req.QueueName)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (s *Server) listQueues(ctx context.Context, c *caller,
 // listDeadLetterSourceQueues handles ListDeadLetterSourceQueues.
 func (s *Server) listDeadLetterSourceQueues(ctx context.Context, c *caller,
 	req *protocol.ListDeadLetterSourceQueuesRequest) (protocol.Response, error) {
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (s *Server) listDeadLetterSourceQueues(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	lookups := s.lookupsFor(&c.requestState, record.Account)
+	lookups := s.resolver.lookupsFor(&c.requestState, record.Account)
 	names, next, err := lookups.catalog.ListSources(ctx, record.Account, record.Name, after, limit)
 	if err != nil {
 		return nil, err
@@ -248,7 +248,7 @@ func (s *Server) deleteQueue(ctx context.Context, c *caller,
 func (s *Server) purgeQueue(ctx context.Context, c *caller,
 	req *protocol.PurgeQueueRequest) (protocol.Response, error) {
 	// If deletion protection is turned on after this check, the purge may still complete.
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -297,7 +297,7 @@ func (s *Server) withdrawPurge(ctx context.Context, record *catalog.Queue) {
 // they see their change.
 func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 	req *protocol.GetQueueAttributesRequest) (protocol.Response, error) {
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -308,7 +308,7 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 	}
 
 	forClients := *record
-	forClients.Attributes.Policy = s.policyForClients(record.Attributes.Policy)
+	forClients.Attributes.Policy = s.access.policyForClients(record.Attributes.Policy)
 	if slices.Contains(req.AttributeNames, "All") || slices.Contains(req.AttributeNames, pushURLAttribute) {
 		forClients.Attributes.PushUrl, err = s.pushURLFor(ctx, c, record, record.Attributes.PushUrl)
 		if err != nil {
@@ -317,7 +317,7 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 	}
 	v := queueView{
 		record: &forClients,
-		arn:    s.queueARN(record.Account, record.Name),
+		arn:    s.config.queueARN(record.Account, record.Name),
 		nowMs:  s.host.QueueClock().Now().UnixMilli(),
 	}
 	if slices.ContainsFunc(req.AttributeNames, needsStats) {
@@ -343,7 +343,7 @@ func (s *Server) addRestrictedAttributes(ctx context.Context, c *caller, record 
 		if maySeeAll {
 			return nil
 		}
-		return s.authorize(c, "ReceiveMessage", record)
+		return s.access.authorize(c, "ReceiveMessage", record)
 	}
 
 	// Usage statistics are only for the queue's own account. Other callers get a response without them.
@@ -417,7 +417,7 @@ func (s *Server) patchOf(ctx context.Context, c *caller, account, name string,
 	fifo := strings.HasSuffix(name, fifoSuffix)
 	patch, err = s.parseChanges(attributes, fifo)
 	if err != nil {
-		return patch, s.preferLookupError(ctx, c, err)
+		return patch, s.resolver.preferLookupError(ctx, c, err)
 	}
 	patch.Values.Policy, err = s.preparePolicy(ctx, account, name, patch.Values.Policy)
 	if err != nil {
@@ -427,15 +427,6 @@ func (s *Server) patchOf(ctx context.Context, c *caller, account, name string,
 		return patch, err
 	}
 	return patch, s.prepareAttributes(ctx, account, name, &patch)
-}
-
-// preferLookupError looks up the request's queue. If that fails, for example because the queue does not exist, it
-// returns the lookup's error, which takes precedence as in SQS. Otherwise it returns validationErr.
-func (s *Server) preferLookupError(ctx context.Context, c *caller, validationErr error) error {
-	if _, err := s.currentQueue(ctx, c); err != nil {
-		return err
-	}
-	return validationErr
 }
 
 // changeQueue changes a queue's record in the catalog, and then sends the new settings to all its partitions.

@@ -46,7 +46,7 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 		return nil, apierror.ErrOverloaded
 	}
 	response, err := s.receiveFrom(ctx, &c.requestState, record, req,
-		func() *consumers.Consumer { return s.consumerStats(c, record) })
+		func() *consumers.Consumer { return s.observer.consumerStats(c, record) })
 	if c.waited > 0 {
 		// A long poll that has waited for this queue must not be retried on a new queue of the same name.
 		c.pinnedQueue = record
@@ -63,7 +63,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 		return nil, err
 	}
 	// NoRedrive keeps the receive from moving messages to the dead-letter queue. Only background workers ask for that.
-	receive.NoRedrive = s.lacksDeadLetterQueue(ctx, record) || req.NoRedrive
+	receive.NoRedrive = s.redrives.LacksTarget(ctx, record) || req.NoRedrive
 	state.longPoll = wait > 0
 	if state.longPoll {
 		// park counts the request as a long poll, and no longer as a request in flight. It returns false if there are
@@ -88,7 +88,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 		wasIdle := state.waited > 0 || len(found) == 0
 		consumer.Receive(len(found), wasIdle, receivedAt) // only counts
 	}
-	record, err = s.numberingOfReceived(ctx, record, found)
+	record, err = s.resolver.numberingOfReceived(ctx, record, found)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (s *Server) receiveFrom(ctx context.Context, state *requestState, record *c
 	}
 	s.largeResponses.markIfLarge(record.ID, found, receivedAt)
 	if state.span != nil {
-		s.traceReceived(state, found)
+		s.observer.traceReceived(state, found)
 	}
 	return &protocol.ReceiveMessageResponse{Messages: messages}, nil
 }
@@ -310,7 +310,7 @@ func (s *Server) systemAttributes(record *catalog.Queue, names []string, m *queu
 	add("SentTimestamp", strconv.FormatInt(m.SentMs, 10))
 	add("MessageGroupId", m.Group)
 	if source, ok := queue.ParseARN(m.SourceARN); ok {
-		add("DeadLetterQueueSourceArn", s.queueARN(source.Account, source.Name))
+		add("DeadLetterQueueSourceArn", s.config.queueARN(source.Account, source.Name))
 	}
 	add("MessageDeduplicationId", deduplicationIDIn(record, m))
 	if record.FIFO {

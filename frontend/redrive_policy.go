@@ -159,7 +159,7 @@ func (s *Server) checkRedriveTarget(ctx context.Context, c *caller, name string,
 		return invalidParameter(patch.Values.RedrivePolicy, "RedrivePolicy", reason)
 	}
 	if c.singleAccount {
-		target = s.queueARN(c.account, nameInARN(target))
+		target = s.config.queueARN(c.account, nameInARN(target))
 		patch.Values.RedrivePolicy, err = withRedriveTarget(patch.Values.RedrivePolicy, target)
 		if err != nil {
 			return err

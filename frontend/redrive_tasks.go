@@ -48,7 +48,7 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 	if req.SourceARN == "" {
 		return nil, missingParameter("SourceArn")
 	}
-	source, err := s.queueByARN(ctx, c, req.SourceARN, "SourceArn")
+	source, err := s.resolver.queueByARN(ctx, c, req.SourceARN, "SourceArn")
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	handle := encodeTaskHandle(id, s.queueARN(source.Account, source.Name))
+	handle := encodeTaskHandle(id, s.config.queueARN(source.Account, source.Name))
 	return &protocol.StartMessageMoveTaskResponse{TaskHandle: handle}, nil
 }
 
@@ -155,15 +155,15 @@ func (s *Server) checkMoveBack(ctx context.Context, source *catalog.Queue, origi
 
 // queueByARN returns the catalog's record of the queue with an ARN, which must be in the caller's account. parameter
 // names the request's parameter in the error.
-func (s *Server) queueByARN(ctx context.Context, c *caller, arn, parameter string) (*catalog.Queue, error) {
+func (r *resolver) queueByARN(ctx context.Context, c *caller, arn, parameter string) (*catalog.Queue, error) {
 	if c.singleAccount {
-		arn = s.queueARN(c.account, nameInARN(arn))
+		arn = r.config.queueARN(c.account, nameInARN(arn))
 	}
 	target, ok := queue.ParseARN(arn)
 	if !ok || target.Account != c.account || !validQueueName(target.Name) {
 		return nil, apierror.MissingResource(parameter)
 	}
-	record, err := s.catalog.GetQueue(ctx, target.Account, target.Name)
+	record, err := r.own.catalog.GetQueue(ctx, target.Account, target.Name)
 	if errors.Is(err, metadata.ErrNoSuchQueue) {
 		return nil, apierror.MissingResource(parameter)
 	}
@@ -176,7 +176,7 @@ func (s *Server) moveTarget(ctx context.Context, c *caller, source *catalog.Queu
 	if arn == "" {
 		return queue.Target{}, nil
 	}
-	record, err := s.queueByARN(ctx, c, arn, "DestinationArn")
+	record, err := s.resolver.queueByARN(ctx, c, arn, "DestinationArn")
 	switch {
 	case err != nil:
 		return queue.Target{}, err
@@ -204,7 +204,7 @@ func (s *Server) cancelMessageMoveTask(ctx context.Context, c *caller,
 	if !ok {
 		return nil, invalidParameterText("Value for parameter TaskHandle is invalid.")
 	}
-	source, err := s.queueByARN(ctx, c, arn, "SourceArn")
+	source, err := s.resolver.queueByARN(ctx, c, arn, "SourceArn")
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +221,7 @@ func (s *Server) listMessageMoveTasks(ctx context.Context, c *caller,
 	if req.SourceARN == "" {
 		return nil, missingParameter("SourceArn")
 	}
-	source, err := s.queueByARN(ctx, c, req.SourceARN, "SourceArn")
+	source, err := s.resolver.queueByARN(ctx, c, req.SourceARN, "SourceArn")
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +238,7 @@ func (s *Server) listMessageMoveTasks(ctx context.Context, c *caller,
 	}
 
 	response := new(protocol.ListMessageMoveTasksResponse)
-	sourceARN := s.queueARN(source.Account, source.Name)
+	sourceARN := s.config.queueARN(source.Account, source.Name)
 	for i := range tasks[:min(len(tasks), int(limit))] {
 		response.Tasks = append(response.Tasks, s.describeTask(&tasks[i], sourceARN))
 	}
@@ -253,7 +253,7 @@ func (s *Server) describeTask(t *queue.TaskState, sourceARN string) protocol.Mov
 		task.TaskHandle = encodeTaskHandle(t.ID, sourceARN)
 	}
 	if t.Target != (queue.Target{}) {
-		task.DestinationARN = s.queueARN(t.Target.Account, t.Target.Name)
+		task.DestinationARN = s.config.queueARN(t.Target.Account, t.Target.Name)
 		if targets := s.services.moveTargets; targets != nil { // a destination that is not a queue has another ARN
 			task.DestinationARN = cmp.Or(targets.TargetARN(t.Target), task.DestinationARN)
 		}

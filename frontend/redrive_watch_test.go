@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/redrivewatch"
 	"chasqui/node/health"
 )
 
@@ -53,7 +54,7 @@ func TestAMessageIsDeliveredWhileItsDeadLetterQueueIsMissing(t *testing.T) {
 				s.Create(dead, attributes...)
 				require.Empty(t, s.Receive(url))
 				require.Equal(t, []string{"m"}, frontendtest.Bodies(s.Receive(deadURL)))
-				time.Sleep(2 * missingTargetInterval)
+				time.Sleep(2 * redrivewatch.NoticeInterval)
 				require.Empty(t, w.Shown(health.DeadLetterQueueMissing))
 			})
 		})
@@ -76,7 +77,7 @@ func TestALeaderlessDeadLetterQueueCountsAsMissing(t *testing.T) {
 
 		s.OK("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"RedrivePolicy": ""}})
 		require.Len(t, w.Shown(health.DeadLetterQueueMissing), 1)
-		time.Sleep(2 * missingTargetInterval)
+		time.Sleep(2 * redrivewatch.NoticeInterval)
 		require.Empty(t, w.Shown(health.DeadLetterQueueMissing))
 	})
 }

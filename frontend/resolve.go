@@ -10,6 +10,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/encryption"
+	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -20,11 +21,11 @@ import (
 // Sends, receives and deletes use a cached record, which may be stale. Two checks make that safe. First, every command
 // carries the record's version, and a partition rejects the command if it knows a newer version. Second, before the
 // frontend itself rejects a request, checkStaleRecord compares the record with the catalog. If either check finds the
-// record stale, Server.retryIfStale retries the request with the current record.
+// record stale, retryIfStale retries the request with the current record.
 //
 // A read from the catalog needs a permit, which bounds the concurrent reads. lookupsFor returns the catalog and the
-// cache in wrappers that take it. Requests for another account's queues have a separate pool of permits. Code that uses
-// s.records directly takes the permit itself.
+// cache in wrappers that take it. Requests for another account's queues have a separate pool of permits. The wrappers
+// do not cover Records.Renew, whose callers take the permit themselves.
 
 // queueOf returns the possibly cached record of the request's queue. If the request needs authorization, it is the
 // record against which the request was authorized.
@@ -32,13 +33,13 @@ func (s *Server) queueOf(ctx context.Context, c *caller) (*catalog.Queue, error)
 	if c.authorizedQueue != nil {
 		return c.authorizedQueue, nil
 	}
-	record, err := s.cachedQueue(ctx, c)
+	record, err := s.resolver.cachedQueue(ctx, c)
 	if err != nil || !c.needsAuthorization() {
 		return record, err
 	}
 	// The request needs authorization, but has no authorizedQueue. So the queue did not exist when the request was
 	// authorized, and only its name was checked. The queue has been created since, so its policy must be checked too.
-	return record, s.authorizeRequest(c, record)
+	return record, s.access.authorizeRequest(c, record)
 }
 
 // partitionsFor returns a client for the partitions of a queue. Its commands carry the request's ID and payer, and the
@@ -60,25 +61,25 @@ func (s *Server) partitionsFor(state *requestState, record *catalog.Queue) *part
 	if record.RestoreMs > 0 { // a topic's send to a deleted queue
 		caller.Admission = backend.ToDeleted
 	}
-	return s.partitions.For(caller, s.lookupsFor(state, record.Account).records)
+	return s.partitions.For(caller, s.resolver.lookupsFor(state, record.Account).records)
 }
 
 // currentQueue reads the record of the request's queue from the catalog, bypassing the cache.
-func (s *Server) currentQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
+func (r *resolver) currentQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
 	account, name, err := c.parseQueueURL(c.queueURLParam)
 	if err != nil {
 		return nil, err
 	}
-	return s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
+	return r.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
 }
 
 // cachedQueue returns the possibly cached record of the request's queue, without authorizing the request.
-func (s *Server) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
+func (r *resolver) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
 	account, name, err := c.parseQueueURL(c.queueURLParam)
 	if err != nil {
 		return nil, err
 	}
-	record, err := s.cachedRecord(ctx, &c.requestState, account, name)
+	record, err := r.cachedRecord(ctx, &c.requestState, account, name)
 	// A long poll that has already waited is pinned to its queue, and must not switch to a new one of the same name.
 	if err == nil && c.pinnedQueue != nil && c.pinnedQueue.ID != record.ID {
 		return nil, fmt.Errorf("queue %s has been replaced: %w", name, metadata.ErrNoSuchQueue)
@@ -87,8 +88,9 @@ func (s *Server) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, er
 }
 
 // cachedRecord returns the possibly cached record of a queue, and remembers it for checkStaleRecord.
-func (s *Server) cachedRecord(ctx context.Context, state *requestState, account, name string) (*catalog.Queue, error) {
-	record, err := s.lookupsFor(state, account).records.Queue(ctx, account, name)
+func (r *resolver) cachedRecord(ctx context.Context, state *requestState,
+	account, name string) (*catalog.Queue, error) {
+	record, err := r.lookupsFor(state, account).records.Queue(ctx, account, name)
 	if err != nil {
 		return nil, fmt.Errorf("look up queue %s: %w", name, err)
 	}
@@ -107,7 +109,7 @@ func (s *Server) cachedRecord(ctx context.Context, state *requestState, account,
 //
 // Rejected clients cannot flood the metadata service: a request refreshes its record at most once, concurrent requests
 // for one queue share a lookup, and the lookups need permits.
-func (s *Server) checkStaleRecord(ctx context.Context, state *requestState, rejection error) error {
+func (r *resolver) checkStaleRecord(ctx context.Context, state *requestState, rejection error) error {
 	// Only two kinds of rejections by the frontend itself can come from a stale record: client errors, and errors of the
 	// queue's KMS key. A partition's error is neither of these. It needs no check here, because the partition has already
 	// checked the record's version.
@@ -124,8 +126,8 @@ func (s *Server) checkStaleRecord(ctx context.Context, state *requestState, reje
 	}
 
 	state.markRecordRefreshed()
-	newer, err := withPermit(ctx, s.lookupsFor(state, record.Account).readPermits, func() (*catalog.Queue, error) {
-		return s.records.Renew(ctx, record.Account, record.Name)
+	newer, err := withPermit(ctx, r.lookupsFor(state, record.Account).readPermits, func() (*catalog.Queue, error) {
+		return r.own.records.Renew(ctx, record.Account, record.Name)
 	})
 	switch {
 	case err != nil:
@@ -138,11 +140,46 @@ func (s *Server) checkStaleRecord(ctx context.Context, state *requestState, reje
 }
 
 // confirmRejection returns rejection if it is final, and otherwise the error of checkStaleRecord.
-func (s *Server) confirmRejection(ctx context.Context, state *requestState, rejection error) error {
-	if err := s.checkStaleRecord(ctx, state, rejection); err != nil {
+func (r *resolver) confirmRejection(ctx context.Context, state *requestState, rejection error) error {
+	if err := r.checkStaleRecord(ctx, state, rejection); err != nil {
 		return err
 	}
 	return rejection
+}
+
+// preferLookupError looks up the request's queue. If that fails, for example because the queue does not exist, it
+// returns the lookup's error, which takes precedence as in SQS. Otherwise it returns validationErr.
+func (r *resolver) preferLookupError(ctx context.Context, c *caller, validationErr error) error {
+	if _, err := r.currentQueue(ctx, c); err != nil {
+		return err
+	}
+	return validationErr
+}
+
+// retryIfStale handles a request that has failed with firstErr. If the queue was changed or deleted after this frontend
+// cached its record, it calls retry, which finds the current record in the cache. That helps even after a deletion,
+// because the queue may have been restored, or a new queue may have its name. (A receive that has already waited never
+// switches to a new queue: see caller.pinnedQueue.) Other failures are not retried.
+func (r *resolver) retryIfStale(ctx context.Context, state *requestState, firstErr error,
+	retry func() (protocol.Response, error)) (protocol.Response, error) {
+	firstErr = r.confirmRejection(ctx, state, firstErr)
+	if !isStaleRecord(firstErr) {
+		return nil, firstErr
+	}
+
+	state.markRecordRefreshed()
+	response, err := retry()
+	if err != nil && errors.Is(firstErr, partitions.ErrPartial) {
+		// The first attempt was partly executed. The retry's error, such as "no such queue", would tell the client that
+		// nothing was done.
+		return nil, firstErr
+	}
+	return response, err
+}
+
+// isStaleRecord reports whether a request has failed because it used an outdated record of its queue.
+func isStaleRecord(err error) bool {
+	return errors.Is(err, partitions.ErrReplaced) || errors.Is(err, partitions.ErrChanged)
 }
 
 // sendTarget is queueOf for sends. It rejects a consumer group, which is a queue that only reads from a log queue. With

@@ -70,9 +70,9 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 		return nil, err
 	}
 
-	s.countSent(c, record, 1)
-	s.watchDuplicates(record, &sent[0])
-	record, err = s.numberingOfSent(ctx, record, sent)
+	s.observer.countSent(c, record, 1)
+	s.observer.watchDuplicates(record, &sent[0])
+	record, err = s.resolver.numberingOfSent(ctx, record, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	s.countSent(c, record, len(response.Successful))
+	s.observer.countSent(c, record, len(response.Successful))
 	c.unsentEntries = len(response.Failed)
 	return response, nil
 }
@@ -118,7 +118,7 @@ func (s *Server) storeBatch(ctx context.Context, state *requestState, record *ca
 	for i := range entries {
 		m := &entries[i]
 		if err := checkBatchEntry(record, m); err != nil {
-			err = s.confirmRejection(ctx, state, err) // newer settings of the queue may allow the entry
+			err = s.resolver.confirmRejection(ctx, state, err) // newer settings of the queue may allow the entry
 			if errors.Is(err, partitions.ErrChanged) {
 				return nil, err // the whole request is retried
 			}
@@ -144,7 +144,7 @@ func (s *Server) storeBatch(ctx context.Context, state *requestState, record *ca
 	if err != nil {
 		return nil, err
 	}
-	record, err = s.numberingOfSent(ctx, record, sent)
+	record, err = s.resolver.numberingOfSent(ctx, record, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (s *Server) storeBatch(ctx context.Context, state *requestState, record *ca
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: messages[i].ID, Fault: fault})
 			continue
 		}
-		s.watchDuplicates(record, &sent[i])
+		s.observer.watchDuplicates(record, &sent[i])
 		response.Successful = append(response.Successful, newSendResult(record, messages[i], digests[i], &sent[i]))
 	}
 	return response, nil
@@ -163,13 +163,13 @@ func (s *Server) storeBatch(ctx context.Context, state *requestState, record *ca
 
 // watchDuplicates counts whether a successful send was stored or dropped as a duplicate. Operators get a warning if a
 // queue drops nearly all its sends, because the senders get no error.
-func (s *Server) watchDuplicates(record *catalog.Queue, sent *queue.Sent) {
+func (o *observer) watchDuplicates(record *catalog.Queue, sent *queue.Sent) {
 	switch {
 	case sent.Duplicate:
-		s.drops.Dropped(health.SendsDeduplicated, record, drops.Drop{Original: sent.MessageID,
+		o.drops.Dropped(health.SendsDeduplicated, record, drops.Drop{Original: sent.MessageID,
 			Cause: "they reuse a deduplication ID from the last five minutes, and their senders get no error"})
 	case record.FIFO || record.Attributes.Delivery == catalog.DeliverExactlyOnce:
-		s.drops.Kept(health.SendsDeduplicated, record) // only these queues deduplicate, so others need no count
+		o.drops.Kept(health.SendsDeduplicated, record) // only these queues deduplicate, so others need no count
 	}
 }
 

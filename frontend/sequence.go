@@ -15,20 +15,20 @@ import (
 // (metadata/catalog/queue_sequence.go). A partition may have split since the request got that record.
 
 // numberingOfSent returns a record of the queue that can number the sent messages.
-func (s *Server) numberingOfSent(ctx context.Context, record *catalog.Queue,
+func (r *resolver) numberingOfSent(ctx context.Context, record *catalog.Queue,
 	sent []queue.Sent) (*catalog.Queue, error) {
 	if !slices.ContainsFunc(sent, func(m queue.Sent) bool { return !record.HasSequenceBase(m.Seq) }) {
 		return record, nil
 	}
-	return s.renewNumbering(ctx, record)
+	return r.renewNumbering(ctx, record)
 }
 
 // numberingOfReceived returns a record of the queue that can number the received messages.
-func (s *Server) numberingOfReceived(ctx context.Context, record *catalog.Queue,
+func (r *resolver) numberingOfReceived(ctx context.Context, record *catalog.Queue,
 	found []queue.Message) (*catalog.Queue, error) {
 	for i := range found {
 		if !record.HasSequenceBase(found[i].Seq) {
-			return s.renewNumbering(ctx, record)
+			return r.renewNumbering(ctx, record)
 		}
 	}
 	return record, nil
@@ -36,8 +36,8 @@ func (s *Server) numberingOfReceived(ctx context.Context, record *catalog.Queue,
 
 // renewNumbering fetches the current record. The partition has executed the request, so an error must neither claim
 // the opposite nor make the frontend repeat the request. It therefore wraps none of the causes.
-func (s *Server) renewNumbering(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
-	current, err := s.records.Renew(ctx, record.Account, record.Name)
+func (r *resolver) renewNumbering(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
+	current, err := r.own.records.Renew(ctx, record.Account, record.Name)
 	if err == nil && current.ID != record.ID {
 		err = partitions.ErrReplaced
 	}

@@ -12,16 +12,12 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/frontend/audit"
-	"chasqui/frontend/bills"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/connlimit"
-	"chasqui/frontend/consumers"
-	"chasqui/frontend/drops"
 	"chasqui/frontend/encryption"
-	"chasqui/frontend/keyuses"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/reach"
-	"chasqui/frontend/tracing"
+	"chasqui/frontend/redrivewatch"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -80,30 +76,30 @@ var (
 // Server serves the SQS API. It is an http.Handler, and Serve runs it on a listener. Its methods may be called
 // concurrently, except for the setup methods, such as EnableAuth, which must be called before the first request.
 type Server struct {
+	// host has the server's own group of tasks, which Close stops.
 	host   node.Host
 	config Config
 
-	// The embedded struct lookups provides the fields s.catalog and s.records. Each call that they make to the metadata
-	// service takes a permit from a pool. The pool bounds the number of requests that wait for the service
-	// (limit_metadata.go).
-	lookups
-	// foreignLookups is like lookups, with separate permits for the queues of accounts other than the caller's.
-	foreignLookups lookups
-	// changePermits has the permits for changes of queues.
-	changePermits *bulkhead.Pool
-	// renewPermits has the permits for requests that wait for the latest version of a cached record.
-	renewPermits *bulkhead.Pool
+	// The parts that a request passes. None of them knows the Server.
+	resolver   *resolver      // finds the records of queues
+	access     *accessControl // verifies signatures, and evaluates policies
+	authorizer *authorizer    // checks the permissions that each action needs
+	observer   *observer      // records what has happened
+
+	// catalog and records are the resolver's lookups for the caller's own account. Each call that they make to the
+	// metadata service takes a permit, which bounds the requests that wait for it (limit_metadata.go).
+	catalog Catalog
+	records Records
 	// partitions routes commands to the partitions of queues, which store the messages.
 	partitions *partitions.Client
 
-	identities Identities                  // nil if authentication is off
-	policies   policyCache                 // the parsed policies of queues
-	keys       *encryption.DataKeys        // encrypt and decrypt messages; nil if encryption is off
-	services   registry                    // what topics, webhooks and the other services have registered
-	pages      map[string]http.HandlerFunc // the pages that ServePage has registered, by path
-	controls   map[string]Control          // the same for ServeControl
+	keys     *encryption.DataKeys        // encrypt and decrypt messages; nil if encryption is off
+	audit    *audit.Log                  // records schedules and removals
+	redrives *redrivewatch.Watcher       // finds the queues whose dead-letter queues are missing
+	services registry                    // what topics, webhooks and the other services have registered
+	pages    map[string]http.HandlerFunc // the pages that ServePage has registered, by path
+	controls map[string]Control          // the same for ServeControl
 
-	tasks    *node.Tasks
 	http     *http.Server
 	buffers  buffers
 	draining atomic.Bool // this frontend is about to stop, and should get no new requests
@@ -117,23 +113,11 @@ type Server struct {
 	admission       admission           // limits the requests in flight
 	rates           *rates.Rates        // the rate limits of accounts; nil if there are none
 	largeResponses  largeResponses      // the queues that have recently returned large responses
-	redriveWatch    redriveWatch        // the queues whose dead-letter queues are missing
 	scrapes         atomic.Int64        // the scrapes of queue metrics in progress
 
-	// Logs, metrics and health.
-	audit            *audit.Log
-	logLimits        logLimiters      // rate limits of the access log
-	rejectionCounter rejectionCounter // limits the audit log's lines about rejected requests
-	counters         requestMetrics
-	failures         *failureTracker  // finds queues whose requests fail
-	rejectedClients  *rejectedClients // finds clients that are rejected repeatedly
-	drops            *drops.Watcher   // finds queues that drop nearly all messages, for example as duplicates
-	consumers        *consumers.Table // counts the messages of each consumer and sender
-	bills            *bills.Counts    // counts billable requests
-	keyUses          *keyuses.Table   // nil unless the uses of access keys are recorded
-	tracer           tracing.Tracer   // nil if tracing is off
-	probe            probe            // whether the metadata service is reachable
-	reach            reach.Monitor    // whether the backend hosts are reachable
+	// Health.
+	probe probe         // whether the metadata service is reachable
+	reach reach.Monitor // whether the backend hosts are reachable
 }
 
 // NewServer returns a server that is not listening yet, or an error if config is invalid. The server reads and changes
@@ -146,17 +130,14 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	}
 	config.fitToFileLimit(host.OpenFilesMax)
 
+	sharedHost := host
+	host.Tasks = host.Tasks.Group()
 	s := &Server{
-		host:            host,
-		config:          config,
-		tasks:           host.Tasks.Group(),
-		conns:           connlimit.New(host.Clock, config.MaxConnections),
-		audit:           audit.New(host, catalog),
-		logLimits:       newLogLimiters(),
-		failures:        newFailureTracker(host),
-		rejectedClients: newRejectedClients(host),
-		drops:           drops.New(host, config.Region),
-		services:        newRegistry(),
+		host:     host,
+		config:   config,
+		conns:    connlimit.New(host.Clock, config.MaxConnections),
+		audit:    audit.New(host, catalog),
+		services: newRegistry(),
 		admission: admission{
 			problems:     host.Problems,
 			maxInFlight:  int64(config.MaxInFlight),
@@ -165,18 +146,21 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 			accounts:     map[string]int64{},
 		},
 	}
-	s.initLookups(host, catalog, records)
-	s.partitions = partitions.NewClient(host, s.records, backend)
-
-	scopedHost := host
-	scopedHost.Tasks = s.tasks // so that Close stops the reporting tasks
-	s.consumers = consumers.New(scopedHost, backend)
-	s.bills = bills.New(scopedHost, backend, records.Slots)
+	s.resolver = newResolver(host, &s.config, catalog, records)
+	s.catalog = s.resolver.own.catalog
+	s.records = s.resolver.own.records
+	s.partitions = partitions.NewClient(sharedHost, s.records, backend) // it has a group of tasks of its own
+	s.redrives = redrivewatch.New(host, s.records)
+	s.access = &accessControl{host: host, config: &s.config}
+	s.authorizer = &authorizer{
+		config: &s.config, tasks: host.Tasks, access: s.access, resolver: s.resolver, services: &s.services,
+	}
+	s.observer = newObserver(host, &s.config, s.access, s.records, backend)
 
 	s.cpuTurnstile = bulkhead.NewTurnstile(host.Clock)
 	// Large bodies that are still arriving may use half of the memory budget.
 	s.uploadTurnstile = bulkhead.NewTurnstileFor(host.Clock, int(config.MaxHeldBytes/2))
-	s.reach.WrongKeyring = func() bool { return s.identities != nil && s.identities.WrongKeyring() }
+	s.reach.WrongKeyring = func() bool { return s.access.identities != nil && s.access.identities.WrongKeyring() }
 	s.conns.BytesMax = config.MaxHeldBytes
 
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The timeouts for reading a body
@@ -187,7 +171,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		IdleTimeout:       config.IdleTimeout,
 		MaxHeaderBytes:    config.MaxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(host.Log.Handler(), slog.LevelWarn),
-		BaseContext:       func(net.Listener) context.Context { return s.tasks.Context() },
+		BaseContext:       func(net.Listener) context.Context { return s.host.Tasks.Context() },
 		ConnContext:       withConnection,
 		ConnState:         onConnState,
 	}
@@ -205,7 +189,7 @@ func (s *Server) EnableEncryption(keys *encryption.DataKeys) {
 // Serve serves requests on l until Shutdown or Close is called, and then returns nil. It closes l. It may be called for
 // several listeners.
 func (s *Server) Serve(l net.Listener) error {
-	err := s.http.Serve(s.newListener(l))
+	err := s.http.Serve(newListener(l, s.host, &s.config, s.conns))
 	if err == http.ErrServerClosed {
 		return nil
 	}
@@ -252,7 +236,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, lastReportTimeout)
 	defer cancel()
-	s.bills.Report(ctx)
+	s.observer.bills.Report(ctx)
 	return nil
 }
 
@@ -266,5 +250,5 @@ func (s *Server) Close() {
 		s.host.Log.Warn("close HTTP listener", "error", err)
 	}
 	s.partitions.Close()
-	s.tasks.Stop()
+	s.host.Tasks.Stop()
 }

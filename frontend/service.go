@@ -22,18 +22,32 @@ import (
 
 // ForServices returns the interface through which services register themselves and use this server.
 func (s *Server) ForServices() *extension.Frontend {
-	host := s.host
-	host.Tasks = s.tasks
 	return &extension.Frontend{
-		Register: s.services.register,
+		Register: s.register,
 		Serve:    s.serveEndpoint,
 		Queues:   func(description string) extension.Queues { return &workerQueues{s: s, description: description} },
 		Keys:     func() *encryption.DataKeys { return s.keys },
 
-		Host: host, Region: s.config.Region, RequestTimeout: s.config.RequestTimeout,
-		Catalog: s.catalog, Records: s.records, Partitions: s.partitions, Consumers: s.consumers, Drops: s.drops,
-		Audit: s.audit, Policies: servicePolicies{s}, Rules: serviceRules{s},
+		Host: s.host, Region: s.config.Region, RequestTimeout: s.config.RequestTimeout,
+		Catalog: s.catalog, Records: s.records, Partitions: s.partitions,
+		Consumers: s.observer.consumers, Drops: s.observer.drops, Audit: s.audit,
+		Policies: servicePolicies{s}, Rules: serviceRules{s},
 	}
+}
+
+// register adds a service. Only its actions need the server.
+func (s *Server) register(service extension.Service) {
+	for name, action := range service.Actions {
+		s.services.operations[name] = operation{
+			authorize: func(_ *authorizer, ctx context.Context, c *caller, request protocol.Request) error {
+				return action.Authorize(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
+			},
+			execute: func(_ *Server, ctx context.Context, c *caller, request protocol.Request) (protocol.Response, error) {
+				return action.Do(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
+			},
+		}
+	}
+	s.services.addHooks(service)
 }
 
 // registry has the hooks of all services, in the order of their registration. It does not change after the first
@@ -63,8 +77,8 @@ func newRegistry() registry {
 	return registry{operations: maps.Clone(operations), parsers: maps.Clone(parsers)}
 }
 
-// register adds the hooks of a service.
-func (r *registry) register(service extension.Service) {
+// addHooks adds the hooks of a service.
+func (r *registry) addHooks(service extension.Service) {
 	if service.API != nil {
 		r.apis = append(r.apis, service.API)
 	}
@@ -77,9 +91,6 @@ func (r *registry) register(service extension.Service) {
 	r.attributes = append(r.attributes, service.Attributes)
 	r.computed = append(r.computed, service.Attributes.Computed...)
 	maps.Copy(r.parsers, service.Attributes.Parsers)
-	for name, action := range service.Actions {
-		r.operations[name] = operationOfAction(action)
-	}
 	if service.Middleware != nil {
 		for name, op := range r.operations {
 			op.execute = withMiddleware(name, op.execute, service.Middleware)
@@ -97,18 +108,6 @@ func (r *registry) register(service extension.Service) {
 	}
 	if service.DescribeSource != nil {
 		r.sourceDescriber = service.DescribeSource
-	}
-}
-
-// operationOfAction returns the operation that calls a service's action.
-func operationOfAction(action extension.Action) operation {
-	return operation{
-		authorize: func(s *Server, ctx context.Context, c *caller, request protocol.Request) error {
-			return action.Authorize(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
-		},
-		execute: func(s *Server, ctx context.Context, c *caller, request protocol.Request) (protocol.Response, error) {
-			return action.Do(ctx, s.describeActionCaller(c), request.(*protocol.InspectRequest))
-		},
 	}
 }
 
@@ -213,18 +212,18 @@ func (r *registry) appendComputed(pairs []protocol.Pair, record *catalog.Queue, 
 // authorizeServiceAttributes checks the permissions for setting a service's attributes. Such an attribute makes the
 // service act on the queue, so the caller must be allowed to do what the service will do. For example, a push URL makes
 // a service receive and delete the queue's messages. To set one, the caller needs permission to receive and to delete.
-func (s *Server) authorizeServiceAttributes(c *caller, record *catalog.Queue, attributes []protocol.Pair) error {
-	for _, action := range s.serviceActionsFor(attributes) {
-		if err := s.authorize(c, action, record); err != nil {
+func (a *authorizer) authorizeServiceAttributes(c *caller, record *catalog.Queue, attributes []protocol.Pair) error {
+	for _, action := range a.services.actionsFor(attributes) {
+		if err := a.access.authorize(c, action, record); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// serviceActionsFor returns the actions that services execute on a queue that has the given attributes.
-func (s *Server) serviceActionsFor(attributes []protocol.Pair) (actions []string) {
-	for _, ofService := range s.services.attributes {
+// actionsFor returns the actions that services execute on a queue that has the given attributes.
+func (r *registry) actionsFor(attributes []protocol.Pair) (actions []string) {
+	for _, ofService := range r.attributes {
 		belongsToService := func(p protocol.Pair) bool { return strings.HasPrefix(p.Name, ofService.Prefix) }
 		if slices.ContainsFunc(attributes, belongsToService) {
 			actions = append(actions, ofService.Actions...)
@@ -274,7 +273,7 @@ func (s *Server) operationOf(c *caller, action *protocol.Action, request protoco
 
 // delegateToService delegates a request to the service's handler in caller.serviceOp.
 var delegateToService = operation{
-	authorize: func(_ *Server, ctx context.Context, c *caller, _ protocol.Request) error {
+	authorize: func(_ *authorizer, ctx context.Context, c *caller, _ protocol.Request) error {
 		return c.serviceOp.Authorize(ctx)
 	},
 	execute: func(_ *Server, ctx context.Context, c *caller, _ protocol.Request) (protocol.Response, error) {

@@ -44,7 +44,9 @@ type serviceCall struct {
 	described extension.Caller
 }
 
-func (x *serviceCall) Permit(record *catalog.Queue) error { return x.s.authorizeRequest(x.c, record) }
+func (x *serviceCall) Permit(record *catalog.Queue) error {
+	return x.s.access.authorizeRequest(x.c, record)
+}
 
 // Authorize may check an action of another API than the request's own: an SNS request may need an SQS permission.
 func (x *serviceCall) Authorize(api *extension.API, action string, record *catalog.Queue) error {
@@ -54,12 +56,12 @@ func (x *serviceCall) Authorize(api *extension.API, action string, record *catal
 		copied.api = api
 		c = &copied
 	}
-	return x.s.authorize(c, action, record)
+	return x.s.access.authorize(c, action, record)
 }
 
 func (x *serviceCall) SetConditions(values map[string][]string) { x.c.conditions = values }
 func (x *serviceCall) SetTagConditions(tags []protocol.Pair)    { x.c.setTagConditions(tags) }
-func (x *serviceCall) Condition(key string) []string            { return x.s.conditionValues(x.c, key) }
+func (x *serviceCall) Condition(key string) []string            { return x.s.access.conditionValues(x.c, key) }
 
 func (x *serviceCall) SetResource(account, name string) {
 	x.c.auditAccount = account
@@ -76,11 +78,11 @@ func (x *serviceCall) QueueName() string {
 }
 
 func (x *serviceCall) Queue(ctx context.Context) (*catalog.Queue, error) {
-	return x.s.cachedQueue(ctx, x.c)
+	return x.s.resolver.cachedQueue(ctx, x.c)
 }
 
 func (x *serviceCall) Lookup(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	return x.s.lookupsFor(&x.c.requestState, account).catalog.GetQueue(ctx, account, name)
+	return x.s.resolver.lookupsFor(&x.c.requestState, account).catalog.GetQueue(ctx, account, name)
 }
 
 // Renew returns the current version of a record. Its request to the metadata service needs a permit from a pool. If the
@@ -88,9 +90,9 @@ func (x *serviceCall) Lookup(ctx context.Context, account, name string) (*catalo
 // unauthenticated caller can ask for any number of uncached names.
 func (x *serviceCall) Renew(ctx context.Context, account, name string) (*catalog.Queue, error) {
 	s := x.s
-	pool := s.renewPermits
+	pool := s.resolver.renewPermits
 	if _, cached := s.records.Cached(account, name); !cached {
-		pool = s.lookupsFor(&x.c.requestState, account).readPermits
+		pool = s.resolver.lookupsFor(&x.c.requestState, account).readPermits
 	}
 	return withPermit(ctx, pool, func() (*catalog.Queue, error) { return s.records.Renew(ctx, account, name) })
 }
@@ -104,10 +106,10 @@ func (x *serviceCall) Append(ctx context.Context, record *catalog.Queue, key str
 	return x.s.appendTo(ctx, &x.c.requestState, record, key, messages)
 }
 
-// CountSent counts messages that the caller has published to a topic. Unlike Server.countSent, it counts them in the
+// CountSent counts messages that the caller has published to a topic. Unlike observer.countSent, it counts them in the
 // client's statistics as a consumer.
 func (x *serviceCall) CountSent(record *catalog.Queue, messages int) {
-	if sender := x.s.consumerStats(x.c, record); sender != nil && messages > 0 {
+	if sender := x.s.observer.consumerStats(x.c, record); sender != nil && messages > 0 {
 		sender.Send(messages, x.c.began)
 	}
 }
@@ -124,13 +126,13 @@ type actionCall struct {
 }
 
 func (x actionCall) PermitAs(ctx context.Context, actions ...string) error {
-	record, err := x.s.currentQueue(ctx, x.c)
+	record, err := x.s.resolver.currentQueue(ctx, x.c)
 	if err != nil {
 		return err
 	}
 	for _, action := range actions {
 		x.c.actionToAuthorize = action
-		if err := x.s.authorizeRequest(x.c, record); err != nil {
+		if err := x.s.access.authorizeRequest(x.c, record); err != nil {
 			return err
 		}
 	}
@@ -142,7 +144,7 @@ func (x actionCall) CurrentQueue(ctx context.Context) (*catalog.Queue, error) {
 	if x.c.authorizedQueue != nil {
 		return x.c.authorizedQueue, nil
 	}
-	return x.s.currentQueue(ctx, x.c)
+	return x.s.resolver.currentQueue(ctx, x.c)
 }
 
 func (x actionCall) ParseQueueURL(url string) (account, name string, err error) {
@@ -152,7 +154,7 @@ func (x actionCall) NameFor(record *catalog.Queue) string { return x.c.nameFor(r
 func (x actionCall) SetFailure(cause string)              { x.c.failure = cause }
 
 func (x actionCall) Lookups(account string) (extension.Catalog, extension.Records) {
-	bounded := x.s.lookupsFor(&x.c.requestState, account)
+	bounded := x.s.resolver.lookupsFor(&x.c.requestState, account)
 	return bounded.catalog, bounded.records
 }
 
@@ -164,23 +166,23 @@ func (x actionCall) SendBatch(ctx context.Context, record *catalog.Queue,
 }
 
 func (x actionCall) NoteKeyUse(api, action, account, resource string) {
-	x.s.addServiceUse(x.c, api, action, account, resource)
+	x.s.observer.addServiceUse(x.c, api, action, account, resource)
 }
 
 // servicePolicies implements extension.Policies.
 type servicePolicies struct{ s *Server }
 
-func (p servicePolicies) Accounts() extension.Accounts { return p.s.identities }
+func (p servicePolicies) Accounts() extension.Accounts { return p.s.access.identities }
 
 func (p servicePolicies) OfRecord(record *catalog.Queue) *policy.Policy {
-	return p.s.policies.get(record)
+	return p.s.access.policies.get(record)
 }
 
-func (p servicePolicies) Condition(key string) []string { return p.s.globalConditionValues(key) }
-func (p servicePolicies) Show(text string) string       { return p.s.policyForClients(text) }
+func (p servicePolicies) Condition(key string) []string { return p.s.access.globalConditionValues(key) }
+func (p servicePolicies) Show(text string) string       { return p.s.access.policyForClients(text) }
 
 func (p servicePolicies) OfUser(user *policy.Principal) ([]*policy.Policy, error) {
-	return p.s.userPolicies(user)
+	return p.s.access.userPolicies(user)
 }
 
 func (p servicePolicies) Check(ctx context.Context, account, name, text string) (string, error) {
@@ -190,10 +192,12 @@ func (p servicePolicies) Check(ctx context.Context, account, name, text string) 
 // serviceRules implements extension.Rules.
 type serviceRules struct{ s *Server }
 
-func (serviceRules) ErrorOf(err error) *apierror.Error      { return apiErrorOf(err) }
-func (serviceRules) IsAccount(text string) bool             { return isAccount(text) }
-func (serviceRules) IsQueueName(text string) bool           { return validQueueName(text) }
-func (r serviceRules) QueueARN(account, name string) string { return r.s.queueARN(account, name) }
+func (serviceRules) ErrorOf(err error) *apierror.Error { return apiErrorOf(err) }
+func (serviceRules) IsAccount(text string) bool        { return isAccount(text) }
+func (serviceRules) IsQueueName(text string) bool      { return validQueueName(text) }
+func (r serviceRules) QueueARN(account, name string) string {
+	return r.s.config.queueARN(account, name)
+}
 
 func (serviceRules) CheckEntryIDs(action string, n int, id func(i int) string) error {
 	return checkEntryIDs(action, n, id)

@@ -40,14 +40,14 @@ func (s *Server) serveEndpoint(w http.ResponseWriter, r *http.Request, endpoint 
 	if err != nil {
 		apiErr = requestError(x.action, err)
 		// WithLogReason makes the audit log record every rejection at an endpoint, with its text.
-		s.auditRejection(r, c, x.action, apiErr, apierror.WithLogReason(err, apiErr.Message))
+		s.observer.auditRejection(r, c, x.action, apiErr, apierror.WithLogReason(err, apiErr.Message))
 		fault := endpoint.TranslateError(apiErr).Fault()
 		status = fault.Status
 		writeErrorHeaders(header, protocol.JSON{}, &fault)
 		body = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
 	}
 	connectionOf(r).addResponseBytes(len(body))
-	s.recordRequest(r.Context(), c, x.action, apiErr, err, len(body))
+	s.observer.recordRequest(r.Context(), c, x.action, apiErr, err, len(body))
 	header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	w.WriteHeader(status)
 	s.write(w, body)
@@ -107,7 +107,7 @@ func (x *endpointExchange) Authenticate(account, name string,
 	// So set the action, and leave the account empty.
 	anonymous := &requestState{actionToAuthorize: x.action.Name}
 	for {
-		record, err := x.s.cachedRecord(ctx, anonymous, account, name)
+		record, err := x.s.resolver.cachedRecord(ctx, anonymous, account, name)
 		if errors.Is(err, metadata.ErrNoSuchQueue) {
 			return nil, verifySecret(ctx, nil)
 		}
@@ -119,7 +119,7 @@ func (x *endpointExchange) Authenticate(account, name string,
 			return record, nil
 		}
 
-		staleErr := x.s.checkStaleRecord(ctx, anonymous, checkErr)
+		staleErr := x.s.resolver.checkStaleRecord(ctx, anonymous, checkErr)
 		if staleErr == nil { // the record is current, so the rejection is final
 			return nil, checkErr
 		}
@@ -154,26 +154,8 @@ func (x *endpointExchange) Execute(ctx context.Context, account string, recheck 
 	c.api = api
 	x.latest = &c
 	x.action = action
-	if err := x.s.checkEnabled(ctx, account); err != nil {
+	if err := x.s.access.checkEnabled(ctx, account); err != nil {
 		return nil, err
 	}
 	return x.s.execute(ctx, &c, action, request)
-}
-
-var errAccountDisabled = apierror.New(apierror.AccessDenied, "The account is disabled.")
-
-// checkEnabled returns an error if an account is disabled. A signed request needs no such check, because the access
-// keys of a disabled account are rejected.
-func (s *Server) checkEnabled(ctx context.Context, account string) error {
-	if s.identities == nil || !s.identities.Disabled(account) {
-		return nil
-	}
-	// The cache may be stale, if the account was enabled a moment ago.
-	if err := s.identities.Refresh(ctx); err != nil {
-		return err
-	}
-	if !s.identities.Disabled(account) {
-		return nil
-	}
-	return errAccountDisabled
 }

@@ -69,7 +69,7 @@ func (s *Server) setAttributesIf(ctx context.Context, header string,
 func (s *Server) checkPrecondition(ctx context.Context, header string, record *catalog.Queue,
 	request *metadata.SetRequest) error {
 	viewOf := func(a catalog.Attributes) (_ *queueView, err error) {
-		a.Policy = s.policyForClients(a.Policy)
+		a.Policy = s.access.policyForClients(a.Policy)
 		a.PushUrl, err = s.keys.ShownURL(ctx, record, a.PushUrl)
 		return &queueView{record: &catalog.Queue{FIFO: record.FIFO, Attributes: a}}, err
 	}

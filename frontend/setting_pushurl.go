@@ -48,7 +48,7 @@ func (s *Server) pushURLFor(ctx context.Context, c *caller, record *catalog.Queu
 	if catalog.RedactURL(stored) == stored {
 		return stored, nil
 	}
-	if !s.maySetPushURL(c, record) {
+	if !s.authorizer.maySetPushURL(c, record) {
 		return catalog.RedactURL(stored), nil
 	}
 	return s.keys.ShownURL(ctx, record, stored)
@@ -64,10 +64,11 @@ func (s *Server) pushURLTagFor(ctx context.Context, c *caller, record *catalog.Q
 }
 
 // maySetPushURL asks only the cached policies, because senders and consumers read the attributes of a queue often.
-func (s *Server) maySetPushURL(c *caller, record *catalog.Queue) bool {
+func (a *authorizer) maySetPushURL(c *caller, record *catalog.Queue) bool {
 	if !c.needsAuthorization() {
 		return true
 	}
-	actions := append(s.serviceActionsFor([]protocol.Pair{{Name: pushURLAttribute}}), "SetQueueAttributes")
-	return !slices.ContainsFunc(actions, func(action string) bool { return s.evaluatePolicies(c, action, record) != nil })
+	actions := append(a.services.actionsFor([]protocol.Pair{{Name: pushURLAttribute}}), "SetQueueAttributes")
+	isDenied := func(action string) bool { return a.access.evaluatePolicies(c, action, record) != nil }
+	return !slices.ContainsFunc(actions, isDenied)
 }

@@ -34,18 +34,18 @@ func attributesWithTags(req *protocol.CreateQueueRequest) ([]protocol.Pair, erro
 
 // authorizeSettings authorizes a TagQueue or UntagQueue request whose tags change the given settings. If there are any,
 // the caller also needs the permission for SetQueueAttributes, so that tags cannot bypass it.
-func (s *Server) authorizeSettings(ctx context.Context, c *caller, settings []protocol.Pair) error {
-	if err := s.authorizeAttributeChange(ctx, c, settings); err != nil {
+func (a *authorizer) authorizeSettings(ctx context.Context, c *caller, settings []protocol.Pair) error {
+	if err := a.authorizeAttributeChange(ctx, c, settings); err != nil {
 		return err
 	}
 	if len(settings) == 0 {
 		return nil
 	}
-	record, err := s.currentQueue(ctx, c)
+	record, err := a.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return err
 	}
-	return s.authorize(c, "SetQueueAttributes", record)
+	return a.access.authorize(c, "SetQueueAttributes", record)
 }
 
 // resetTaggedSettings extends a request that removes tags, so that it also resets their settings to the defaults.

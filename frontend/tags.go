@@ -18,7 +18,7 @@ import (
 // listQueueTags handles ListQueueTags.
 func (s *Server) listQueueTags(ctx context.Context, c *caller,
 	req *protocol.ListQueueTagsRequest) (protocol.Response, error) {
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (s *Server) tagQueue(ctx context.Context, c *caller, req *protocol.TagQueue
 	}
 	tags, err := checkTags(name, req.Tags)
 	if err != nil {
-		return nil, s.preferLookupError(ctx, c, err) // "no such queue" takes precedence
+		return nil, s.resolver.preferLookupError(ctx, c, err) // "no such queue" takes precedence
 	}
 
 	settings, err := settingsIn(req.Tags)
@@ -75,14 +75,14 @@ func (s *Server) untagQueue(ctx context.Context, c *caller,
 		return nil, missingParameter("TagKeys")
 	}
 	if len(req.TagKeys) > catalog.TagsMax {
-		return nil, s.preferLookupError(ctx, c, tooManyTags(name))
+		return nil, s.resolver.preferLookupError(ctx, c, tooManyTags(name))
 	}
 	if err := protocol.CheckTagKeys(req.TagKeys); err != nil {
-		return nil, s.preferLookupError(ctx, c, err)
+		return nil, s.resolver.preferLookupError(ctx, c, err)
 	}
 
 	request := metadata.SetRequest{Account: account, Name: name, RemoveTags: req.TagKeys}
-	record, err := s.currentQueue(ctx, c)
+	record, err := s.resolver.currentQueue(ctx, c)
 	if err != nil {
 		return nil, err
 	}

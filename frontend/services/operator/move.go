@@ -115,7 +115,7 @@ func (t *taker) prepareMove(ctx context.Context, item *takeItem) error {
 		return err
 	}
 	outgoing.Sender = item.SenderID // a subscription recognizes its dead letters by their sender
-	send := t.frontend.Queues("").Encode(d.record, encrypter, "", outgoing)
+	send := t.frontend.Queues("operator").Encode(d.record, encrypter, "", outgoing)
 	send.MessageID = item.MessageID
 	send.Extras = item.Extras
 	send.DelayMs = 0

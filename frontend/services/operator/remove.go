@@ -32,7 +32,7 @@ func (t *taker) checkDeadLetter(ctx context.Context, m *partitions.Peeked) error
 	case !t.record.HasLeader():
 		return peek.Refusal("this requires a queue with a leader. Lower the queue's maxReceiveCount instead")
 	}
-	return t.checkSafeToDeadLetter(ctx, t.record, m)
+	return t.checkSafeToDeadLetter(ctx, m)
 }
 
 // auditAttempts logs a batch of a take before it begins, if the audit log is going to be its only record. After an
@@ -101,13 +101,13 @@ const arrivalMargin = 10 * time.Second
 
 // checkSafeToDeadLetter returns a peek.Refusal if moving a message to the dead-letter queue would lose it: because that
 // queue does not exist, or because the message would expire there at once.
-func (s *Service) checkSafeToDeadLetter(ctx context.Context, record *catalog.Queue, m *partitions.Peeked) error {
-	arn, err := s.frontend.Rules.RedriveTarget(record.Attributes.RedrivePolicy)
+func (t *taker) checkSafeToDeadLetter(ctx context.Context, m *partitions.Peeked) error {
+	arn, err := t.frontend.Rules.RedriveTarget(t.record.Attributes.RedrivePolicy)
 	if err != nil {
 		return err
 	}
 	name, _ := queue.ParseARN(arn) // validated when the policy was set
-	target, err := s.frontend.Records.Renew(ctx, name.Account, name.Name)
+	target, err := t.frontend.Records.Renew(ctx, name.Account, name.Name)
 	if errors.Is(err, metadata.ErrNoSuchQueue) {
 		return peek.Refusal("the dead-letter queue " + name.Name + " does not exist: restore or create it first")
 	}
@@ -118,7 +118,7 @@ func (s *Service) checkSafeToDeadLetter(ctx context.Context, record *catalog.Que
 	retention := func(q *catalog.Queue) time.Duration {
 		return time.Duration(q.RetentionMs(q.Attributes.MessageRetentionPeriod, queue.RetentionMsMax)) * time.Millisecond
 	}
-	age := s.frontend.Host.QueueClock().Now().Sub(time.UnixMilli(m.SentMs))
+	age := t.frontend.Host.QueueClock().Now().Sub(time.UnixMilli(m.SentMs))
 
 	// A FIFO dead-letter queue restarts the retention. A standard one counts it from the first send.
 	restartsRetention := target.FIFO
@@ -129,7 +129,7 @@ func (s *Service) checkSafeToDeadLetter(ctx context.Context, record *catalog.Que
 	//
 	// This argument does not hold for a log queue or a consumer group (LogID is set). There, even an undelayed message can
 	// be older than the retention period.
-	keepsAsLong := record.LogID == 0 && retention(target) >= retention(record)
+	keepsAsLong := t.record.LogID == 0 && retention(target) >= retention(t.record)
 	if restartsRetention || youngEnough || keepsAsLong {
 		return nil
 	}
