@@ -79,3 +79,17 @@ func TestABodyThatIsStoredAsJSONArrivesUnchangedInEveryProtocol(t *testing.T) {
 	require.NoError(t, xml.Unmarshal(inXML.Body, &response))
 	require.Equal(t, body, response.Body)
 }
+
+// When memory is short, receives from such a queue are rejected.
+func TestABodyThatIsStoredAsJSONCountsAsALargeResponse(t *testing.T) {
+	w := newWorld(t)
+	s := w.frontend(t)
+	url := s.Create("q")
+	const line = `{"key":"some text between the escapes"}` + "\n"
+	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": strings.Repeat(line, 2*smallResponseBytes/len(line))})
+	require.Len(t, s.Receive(url), 1)
+
+	record, err := w.GetQueue(t.Context(), testAccount, "q")
+	require.NoError(t, err)
+	require.True(t, s.largeResponses.isMarked(record.ID, w.Host.Clock.Now()))
+}

@@ -29,7 +29,7 @@ func (l *largeResponses) markIfLarge(queueID uint64, messages []queue.Message, n
 	bytes := 0
 	for i := range messages {
 		m := &messages[i]
-		bytes += max(len(m.Body)+len(m.Attributes), int(m.SizeBytes)) // the body may be compressed, or kept as JSON
+		bytes += max(len(m.Body)+len(m.Attributes), m.ExpandedBytes) // Body is nil if it was compressed as JSON
 	}
 	if bytes > smallResponseBytes {
 		l[queueID%uint64(len(l))].Store(now.Add(largeResponseMarkTTL).UnixMilli())
