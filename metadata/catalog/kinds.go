@@ -23,6 +23,10 @@ const (
 )
 
 // Proposer returns who may propose the command.
+//
+// If it were inlined, the table would make each caller's package compile the catalog's generic trees again.
+//
+//go:noinline
 func (c *Command) Proposer() Proposer {
 	kind := kinds[c.Kind]
 	if kind.needsOperator != nil && kind.needsOperator(c) {

@@ -29,7 +29,7 @@ func Aids() []string { return []string{Yields, Failpoints, SelfChecks, OneComman
 // result that depends on it.
 const NextVersion = "next-version"
 
-// Variants of the product show what its defences are good for (package sim/teaching/experiments). They break no promise.
+// Variants of the product show what its defences are good for (sim/teaching/experiments). They break no guarantee.
 const (
 	WithoutCache      = "without-cache"
 	WithoutRateLimits = "without-rate-limits"
