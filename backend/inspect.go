@@ -62,8 +62,8 @@ type ListResponse struct {
 // Fields writes or reads the response.
 func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&l.More)
-	f.Coded(&l.Sum)
-	f.List(&l.Found, queue.PageMax, func(f *msgpack.Fields, s *queue.PartitionStats) { f.Coded(s) })
+	f.Record(&l.Sum)
+	f.Records(&l.Found, queue.PageMax)
 }
 
 // List returns statistics of a slot's partitions. To page through all of them, order the query by ID, and set its field

@@ -24,7 +24,7 @@ func TestAMovingMessageIsReadOnceAndAfterTheOthersOfItsTarget(t *testing.T) {
 		return write(name, func(w *fileWriter) error {
 			for i := range messages {
 				record := msgpack.NewWriter()
-				messages[i].EncodeTo(record)
+				record.Value(&messages[i])
 				require.NoError(t, w.add(record.Finish()))
 			}
 			return nil

@@ -205,9 +205,7 @@ func (t *taking) saveFrom(ctx context.Context, w *fileWriter, slot uint16, id qu
 			t.noteGap(id, part.Lost)
 		}
 		for i := range part.Messages {
-			record := msgpack.NewWriter()
-			part.Messages[i].EncodeTo(record)
-			if err := w.add(record.Finish()); err != nil {
+			if err := w.add(msgpack.Encode(&part.Messages[i])); err != nil {
 				return fmt.Errorf("%w: %w", errStore, err)
 			}
 		}

@@ -133,9 +133,8 @@ func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
 
 // readMessage reads a record of a file with messages.
 func readMessage(record []byte) (*queue.PendingMove, error) {
-	saved, r := &queue.PendingMove{}, msgpack.NewReader(record)
-	saved.DecodeFrom(&r)
-	if err := r.Finish(); err != nil {
+	saved := &queue.PendingMove{}
+	if err := msgpack.Decode(record, saved); err != nil {
 		return nil, fmt.Errorf("read a message: %w", err)
 	}
 	return saved, nil

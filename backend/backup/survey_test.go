@@ -29,7 +29,7 @@ func written(t *testing.T, k key, queues []*catalog.Queue, messages []queue.Pend
 	file, err := attempt.write(t.Context(), "slot-0", func(w *fileWriter) error {
 		for i := range messages {
 			record := msgpack.NewWriter()
-			messages[i].EncodeTo(record)
+			record.Value(&messages[i])
 			require.NoError(t, w.add(record.Finish()))
 		}
 		return nil

@@ -136,14 +136,14 @@ func (s *settings) encode(w *msgpack.Writer) {
 	w.Uint64(uint64(s.partition))
 	w.Bool(s.version > 0)
 	if s.version > 0 {
-		s.fromCatalog.EncodeTo(w)
+		w.Value(&s.fromCatalog)
 	}
 }
 
 func decodeSettings(r *msgpack.Reader) settings {
 	s := settings{version: r.Uint64(), dropAtMs: r.Int64(), dropped: r.Bool(), partition: r.Uint16()}
 	if r.Bool() {
-		s.fromCatalog.DecodeFrom(r)
+		r.Value(&s.fromCatalog)
 	}
 	return s
 }

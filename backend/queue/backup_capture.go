@@ -332,7 +332,7 @@ func (p *partitionState) toCaptured(m *message, nowMs int64) PendingMove {
 //	LastSeq
 //	Arrivals, as [[queue, partition, number], ...]
 //	if Removed is not empty: nil, and then [[queue, index], ...]
-//	each message, as PendingMove.EncodeTo writes it
+//	each message, as PendingMove.Fields writes it
 func (part *CapturedPart) EncodeTo(w *msgpack.Writer) {
 	w.Bool(part.Next != nil)
 	if part.Next != nil {
@@ -356,7 +356,7 @@ func (part *CapturedPart) EncodeTo(w *msgpack.Writer) {
 		}
 	}
 	for i := range part.Messages {
-		part.Messages[i].EncodeTo(w)
+		w.Value(&part.Messages[i])
 	}
 }
 
@@ -380,26 +380,15 @@ func (part *CapturedPart) DecodeFrom(r *msgpack.Reader) {
 	}
 	for r.Len() > 0 && r.Err() == nil {
 		var m PendingMove
-		m.DecodeFrom(r)
+		r.Value(&m)
 		part.Messages = append(part.Messages, m)
 	}
 }
 
-const pendingMoveValues = 5
-
-// EncodeTo writes [queue, partition, target's account, target's name, the message as in a transfer].
-func (m *PendingMove) EncodeTo(w *msgpack.Writer) {
-	w.ArrayLen(pendingMoveValues)
-	m.Partition.encode(w)
-	w.String(m.Target.Account)
-	w.String(m.Target.Name)
-	m.Moved.encode(w)
-}
-
-// DecodeFrom reads what EncodeTo wrote. Bodies and attributes share memory with what r reads.
-func (m *PendingMove) DecodeFrom(r *msgpack.Reader) {
-	r.ArrayExactly(pendingMoveValues)
-	m.Partition = decodePartitionID(r)
-	m.Target = Target{Account: r.String(NameBytesMax), Name: r.String(NameBytesMax)}
-	m.Moved.decode(r)
+// Fields implements msgpack.Record. After decoding, bodies and attributes share memory with the input.
+func (m *PendingMove) Fields(f *msgpack.Fields) {
+	f.Begin(5)
+	m.Partition.fields(f)
+	m.Target.fields(f)
+	f.Record(&m.Moved)
 }

@@ -120,7 +120,7 @@ func (u *UsageRecord) encode(w *msgpack.Writer) {
 	w.String(u.Account)
 	w.String(u.Name)
 	w.String(u.Payer)
-	u.Counters.encode(w)
+	w.Value(&u.Counters)
 }
 
 func (u *UsageRecord) decode(r *msgpack.Reader) {
@@ -137,20 +137,14 @@ func (u *UsageRecord) decode(r *msgpack.Reader) {
 	u.Account = r.String(NameBytesMax)
 	u.Name = r.String(NameBytesMax)
 	u.Payer = r.String(NameBytesMax)
-	u.Counters.decode(r)
+	r.Value(&u.Counters)
 }
 
-func (c *Counters) encode(w *msgpack.Writer) {
-	w.ArrayLen(countersValues)
+// Fields implements msgpack.Record.
+func (c *Counters) Fields(f *msgpack.Fields) {
+	f.Begin(countersValues)
 	for _, value := range c.values() {
-		w.Uint64(*value)
-	}
-}
-
-func (c *Counters) decode(r *msgpack.Reader) {
-	r.ArrayExactly(countersValues)
-	for _, value := range c.values() {
-		*value = r.Uint64()
+		f.Uint64(value)
 	}
 }
 

@@ -121,10 +121,6 @@ func (m *Moved) Fields(f *msgpack.Fields) {
 	}
 }
 
-func (m *Moved) encode(w *msgpack.Writer) { w.Value(m) }
-
-func (m *Moved) decode(r *msgpack.Reader) { r.Value(m) }
-
 // Fields implements msgpack.Record.
 func (c *FinishMoves) Fields(f *msgpack.Fields) {
 	f.Begin(2)

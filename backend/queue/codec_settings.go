@@ -12,12 +12,6 @@ import (
 // This file encodes the positional values of a queue's Settings, for commands and snapshots. It is frozen, like
 // codec_forms.go. A new field is a row in settingsTags.
 
-// EncodeTo writes the settings as a KindConfigure does.
-func (s *Settings) EncodeTo(w *msgpack.Writer) { w.Value(s) }
-
-// DecodeFrom reads what EncodeTo wrote.
-func (s *Settings) DecodeFrom(r *msgpack.Reader) { r.Value(s) }
-
 // Two fields of Settings have no value of their own in the format, and are derived from others:
 //
 //	HasSource         the encoded delay is hasSourceDelayMs, which no real delay can be

@@ -341,8 +341,8 @@ func (p *partitionState) write(out *chunkWriter, onDisk bool) {
 	for i := range p.payers {
 		out.encode(recordPayer, 3, func(w *msgpack.Writer) {
 			w.String(p.payers[i].name)
-			p.payers[i].total.encode(w)
-			p.payers[i].thisHour.encode(w)
+			w.Value(&p.payers[i].total)
+			w.Value(&p.payers[i].thisHour)
 		})
 	}
 	if p.fairness.loads.Len() > 0 { // first the load of all messages, and then that of each message group
@@ -411,7 +411,7 @@ func (p *partitionState) writePartitionRecord(out *chunkWriter) {
 	}
 	out.encode(recordPartition, values, func(w *msgpack.Writer) {
 		p.id.encode(w)
-		p.settings.EncodeTo(w)
+		w.Value(&p.settings)
 		w.Uint64(p.lastSeq)
 		w.Int64(p.clockMs)
 		w.Int64(p.dropAtMs)

@@ -344,7 +344,7 @@ func (rs *restorer) readRemovedMessage(r *msgpack.Reader) {
 func (rs *restorer) readPartition(r *msgpack.Reader, values int) {
 	id := decodePartitionID(r)
 	var settings Settings
-	settings.DecodeFrom(r)
+	r.Value(&settings)
 	p := newPartition(id, settings, 0, &rs.state.memory) // its clock is set below
 	p.lastSeq = r.Uint64()
 	p.clockMs = r.Int64()
@@ -513,8 +513,8 @@ func (rs *restorer) readUsage(r *msgpack.Reader) {
 
 func (rs *restorer) readPayer(r *msgpack.Reader) {
 	payer := payer{name: r.String(NameBytesMax)}
-	payer.total.decode(r)
-	payer.thisHour.decode(r)
+	r.Value(&payer.total)
+	r.Value(&payer.thisHour)
 	switch {
 	case r.Err() != nil:
 	case rs.partition == nil:

@@ -25,12 +25,12 @@ func list(t *testing.T, m *State, query Query) ([]PartitionStats, bool) {
 	}
 	w := msgpack.NewWriter()
 	for i := range found {
-		found[i].EncodeTo(w)
+		w.Value(&found[i])
 	}
 	r := msgpack.NewReader(w.Finish())
 	for i := range found {
 		var read PartitionStats
-		read.DecodeFrom(&r)
+		r.Value(&read)
 		require.Equal(t, found[i], read)
 	}
 	require.NoError(t, r.Finish())
