@@ -2,7 +2,7 @@
 // and uses the frontend only through package extension:
 //
 //	topics    the API of SNS; sns has the form of its requests, and filter its filter policies
-//	push      sends the messages of queues to HTTP servers, and runs the workers of topics and sources
+//	push      the loop that delivers messages to HTTP servers (httpsink), remote queues and subscribers
 //	source    fetches messages from remote SQS queues, and forwards messages to them
 //	webhook   stores incoming webhooks as messages
 //	sts       issues temporary credentials for roles; webtoken verifies OpenID Connect tokens
@@ -22,10 +22,12 @@ import (
 	"chasqui/frontend/services/exam/intercept"
 	"chasqui/frontend/services/operator"
 	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/push/httpsink"
 	"chasqui/frontend/services/source"
 	"chasqui/frontend/services/sts"
 	"chasqui/frontend/services/topics"
 	"chasqui/frontend/services/webhook"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/metrics"
 )
@@ -89,9 +91,23 @@ func Install(f *extension.Frontend, config Config, subscriptions topics.Subscrip
 
 // StartWorkers begins to push messages, to fetch them from sources, and to deliver topics' messages to subscribers. The
 // work ends when the Pusher is closed.
-func (s *Set) StartWorkers(host node.Host, config push.Config, catalog push.Catalog,
+func (s *Set) StartWorkers(host node.Host, config push.Config, queues push.Catalog,
 	records push.Records) *push.Pusher {
-	return push.New(host, config, catalog, records, s.frontend, s.Topics, s.sources)
+	poster := httpsink.Poster{Clock: host.Clock, Keys: s.frontend.Keys}
+	body, lambda := &httpsink.Body{Poster: poster}, &httpsink.Lambda{Poster: poster, Region: config.Region}
+	sinkOf := func(record *catalog.Queue) push.Sink {
+		switch record.Attributes.PushFormat {
+		case catalog.PushLambda:
+			return lambda
+		case catalog.PushSQS:
+			return s.sources
+		case catalog.PushTopic:
+			return s.Topics
+		}
+		return body
+	}
+	workers := push.Workers{SinkOf: sinkOf, Fetch: s.sources.Fetch, Subscriptions: s.Topics}
+	return push.New(host, config, queues, records, s.frontend, workers)
 }
 
 // Metrics adds the numbers of the services to a page.

@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"chasqui/frontend/apierror"
@@ -42,6 +43,24 @@ func parseURL(a *catalog.Attributes, text string) error {
 	return nil
 }
 
+// CheckURL returns why messages cannot be pushed to an address, in a sentence for people, or "" if they can.
+func CheckURL(text string) string {
+	u, err := url.Parse(text)
+	switch {
+	case len(text) > urlBytesMax:
+		return fmt.Sprintf("It must not be longer than %d bytes.", urlBytesMax)
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
+		return "Give the URL of a server, such as https://shop.example.org/orders."
+	case u.User != nil:
+		return "It must not contain a user name or password. Requests are signed if the queue has a secret."
+	case catalog.IsRedactedURL(text):
+		return "The asterisks stand for a hidden path or token. Give the complete URL."
+	}
+	return ""
+}
+
+const urlBytesMax = 2048
+
 func parseSecret(a *catalog.Attributes, text string) error {
 	if _, err := ParseSecrets(text); err != nil {
 		return apierror.InvalidAttribute(secretAttribute,
@@ -50,16 +69,4 @@ func parseSecret(a *catalog.Attributes, text string) error {
 	}
 	a.PushSecret = strings.Join(strings.Fields(text), " ") // so that the same secrets always give the same text
 	return nil
-}
-
-// secretsOf returns what signs the requests of a queue; none if it has no secret.
-func (p *Pusher) secretsOf(ctx context.Context, record *catalog.Queue) (Secrets, error) {
-	if record.Attributes.PushSecret == "" {
-		return nil, nil
-	}
-	text, err := p.frontend.Keys().DecryptSetting(ctx, record, "PushSecret")
-	if err != nil {
-		return nil, fmt.Errorf("the secret of the queue cannot be decrypted: %w", err)
-	}
-	return ParseSecrets(text)
 }

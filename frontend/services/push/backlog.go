@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 )
 
@@ -15,16 +14,10 @@ import (
 // a slow server loses little.
 const gatherTime = 2 * time.Millisecond
 
-// noteBacklog notes whether a receive has got a whole batch, so that more messages probably wait. Subscribed queues are
-// left out: many of them share a little memory, and their receives get smaller if they compete for it without a pause.
-func (q *queue) noteBacklog(record *catalog.Queue, received, wanted int) {
-	q.backlogged = received == wanted && wanted > 1 && !isFeed(record.Name)
-}
-
 // awaitBatch waits briefly until enough requests may begin for a whole batch of a backlog. Otherwise the next receive
 // would begin with the first response, and ask for a single message.
-func (q *queue) awaitBatch(ctx context.Context, record *catalog.Queue) {
-	if !q.backlogged || inBatches(record) { // then each request has a batch
+func (q *queue) awaitBatch(ctx context.Context, to route) {
+	if !q.backlogged || to.plan.BatchSize > 0 { // then each request has a batch
 		return
 	}
 	timer := q.host.Clock.NewTimer(gatherTime)
@@ -33,7 +26,7 @@ func (q *queue) awaitBatch(ctx context.Context, record *catalog.Queue) {
 		q.mu.Lock()
 		busy := q.pace.busy
 		q.mu.Unlock()
-		if busy == 0 || record.Attributes.PushConcurrency-busy >= batchMax {
+		if busy == 0 || to.Record.Attributes.PushConcurrency-busy >= batchMax {
 			return
 		}
 		select {
@@ -57,20 +50,20 @@ func (q *queue) awaitMessages(ctx context.Context, record *catalog.Queue) (polle
 
 // deletion is a batch of messages that several requests have delivered. queue.mu guards it while it is queue.deleting.
 type deletion struct {
-	messages []protocol.ReceivedMessage // with nothing but their receipt handles
-	until    time.Time                  // when the last of their visibility timeouts ends
-	complete chan struct{}              // closed if the batch need not wait for more
+	handles  []string      // their receipt handles
+	until    time.Time     // when the last of their visibility timeouts ends
+	complete chan struct{} // closed if the batch need not wait for more
 }
 
 // deleteTogether is delete for a request that has ended. A single message shares a command with those of the requests
 // that end within gatherTime. The first of these requests sends the command, and keeps its memory until then, so that
 // Close waits for it.
-func (q *queue) deleteTogether(ctx context.Context, messages []protocol.ReceivedMessage, until time.Time) {
-	if len(messages) != 1 {
-		q.delete(ctx, messages, until)
+func (q *queue) deleteTogether(ctx context.Context, handles []string, until time.Time) {
+	if len(handles) != 1 {
+		q.delete(ctx, handles, "", until)
 		return
 	}
-	d, isFirst := q.joinDeletion(messages[0].ReceiptHandle, until)
+	d, isFirst := q.joinDeletion(handles[0], until)
 	if !isFirst {
 		return
 	}
@@ -85,7 +78,7 @@ func (q *queue) deleteTogether(ctx context.Context, messages []protocol.Received
 		q.deleting = nil
 	}
 	q.mu.Unlock()
-	q.delete(ctx, d.messages, d.until)
+	q.delete(ctx, d.handles, "", d.until)
 }
 
 // joinDeletion adds a message to the open batch, or begins one.
@@ -97,11 +90,11 @@ func (q *queue) joinDeletion(handle string, until time.Time) (d *deletion, isFir
 		q.deleting = &deletion{complete: make(chan struct{})}
 	}
 	d = q.deleting
-	d.messages = append(d.messages, protocol.ReceivedMessage{ReceiptHandle: handle})
+	d.handles = append(d.handles, handle)
 	if until.After(d.until) {
 		d.until = until
 	}
-	if len(d.messages) == batchMax || q.pace.busy == 0 {
+	if len(d.handles) == batchMax || q.pace.busy == 0 {
 		q.deleting = nil
 		close(d.complete)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"chasqui/frontend/protocol"
 	"chasqui/node"
 )
 
@@ -21,12 +20,12 @@ type DeadLetter interface {
 // deadLetterWait is how long a batch waits for its turn, and the time between two attempts.
 const deadLetterWait = 10 * time.Second
 
-// deadLetter deletes messages and sends their dead letters, or leaves them in their queue for later.
-func (q *queue) deadLetter(ctx context.Context, messages []protocol.ReceivedMessage, letters []DeadLetter,
-	until time.Time) {
-	if len(messages) == 0 {
+// deadLetter deletes the messages of a request and sends their dead letters, or leaves them in their queue for later.
+func (r *Request) deadLetter(ctx context.Context) {
+	if len(r.Messages) == 0 {
 		return
 	}
+	q := r.queue
 	timer := q.host.Clock.NewTimer(deadLetterWait)
 	defer timer.Stop()
 	select {
@@ -36,34 +35,42 @@ func (q *queue) deadLetter(ctx context.Context, messages []protocol.ReceivedMess
 	case <-ctx.Done():
 		return
 	}
-	by, size := holder{QueueKey: q.key}, sizeOf(messages)
+	by, size := holder{QueueKey: q.key}, sizeOf(r.Messages)
 	q.room.force(by, size)
 	end := func() {
 		q.room.give(by, size)
 		<-q.deadTurn
 	}
-	if !q.requests.Go("dead letters", func(ctx context.Context) {
+	started := q.requests.Go("dead letters", func(ctx context.Context) {
 		defer end()
-		if was := until; !q.extend(ctx, messages, recognisedWaitMax, &until) || q.host.Clock.Now().After(was) {
-			return // another frontend may have them
-		}
-		deleted := q.delete(ctx, messages, until) && q.host.Clock.Now().Before(until)
-		for _, b := range letters {
-			if !deleted {
-				b.Abandon("the subscription's queue did not confirm the delete in time")
-			} else if !q.complete(ctx, b) {
-				b.Abandon("the frontend stopped while the dead-letter queue was unavailable")
-			}
-		}
-	}) {
+		r.deleteThenSend(ctx)
+	})
+	if !started {
 		end()
 	}
 }
 
+func (r *Request) deleteThenSend(ctx context.Context) {
+	q := r.queue
+	hiddenUntil := r.until
+	if !r.extend(ctx, holdWaitMax) || q.host.Clock.Now().After(hiddenUntil) {
+		return // another frontend may have them
+	}
+	deleted := q.delete(ctx, r.handles(), "", r.until) && q.host.Clock.Now().Before(r.until)
+	for _, outcome := range r.outcomes {
+		if !deleted {
+			outcome.DeadLetter.Abandon("the subscription's queue did not confirm the delete in time")
+		} else if !q.complete(ctx, outcome.DeadLetter) {
+			outcome.DeadLetter.Abandon("the frontend stopped while the dead-letter queue was unavailable")
+		}
+	}
+}
+
 // complete tries a dead letter until it is sent, and returns false if ctx ends before.
-func (q *queue) complete(ctx context.Context, b DeadLetter) bool {
-	for err := b.Try(ctx); err != nil; err = b.Try(ctx) {
-		if q.waits(err, deadLetterWait); node.Wait(ctx, q.host.Clock, deadLetterWait) != nil {
+func (q *queue) complete(ctx context.Context, letter DeadLetter) bool {
+	for err := letter.Try(ctx); err != nil; err = letter.Try(ctx) {
+		q.waits(err, deadLetterWait)
+		if node.Wait(ctx, q.host.Clock, deadLetterWait) != nil {
 			return false
 		}
 	}

@@ -1,7 +1,6 @@
 package push
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -84,23 +83,47 @@ func (d *Duty) state() dutyState {
 }
 
 func (d *Duty) stateLocked() dutyState {
-	now, s := d.pusher.host.Clock.Now(), dutyState{claim: d.claim, cause: d.unreached}
+	cause := d.cause()
+	offers := d.offers()
+	nextIsNoWorse := d.behindNext && d.unreached != nil
+	handedOver := offers && !d.offered.IsZero() && node.Since(d.pusher.host.Clock, d.offered) >= handOverTime
+	endedFailing := d.ctx.Err() != nil && (cause != nil || d.doubted())
+	return dutyState{
+		claim:    d.claim,
+		cause:    cause,
+		standsBy: offers || nextIsNoWorse || d.untested(),
+		moved:    handedOver || endedFailing,
+	}
+}
+
+// cause returns why this frontend declines the duty, or nil. d.mu is held.
+func (d *Duty) cause() error {
+	if d.unreached != nil {
+		return d.unreached
+	}
+	now := d.pusher.host.Clock.Now()
 	for _, f := range d.stages {
-		if s.cause == nil && now.Before(f.until) {
-			s.cause = f.cause
+		if now.Before(f.until) {
+			return f.cause
 		}
 	}
-	offers := s.cause != nil && d.next != "" && d.nextFitness == fit
-	if s.cause == nil || d.nextFitness != fit {
+	return nil
+}
+
+// offers reports whether this frontend declines the duty, and another frontend could take it. d.mu is held.
+func (d *Duty) offers() bool { return d.next != "" && d.nextFitness == fit && d.cause() != nil }
+
+// trackOffer starts the time of a handover when an offer has begun, and resets it when that has ended. d.mu is held.
+func (d *Duty) trackOffer() {
+	if d.cause() == nil || d.nextFitness != fit {
 		d.offeredFor = nil
 	}
-	d.offered = cmp.Or(d.offered, now.Add(-d.offeredFor[d.next]))
-	if !offers {
+	switch {
+	case !d.offers():
 		d.offered = time.Time{}
+	case d.offered.IsZero():
+		d.offered = d.pusher.host.Clock.Now().Add(-d.offeredFor[d.next])
 	}
-	s.standsBy = offers || d.behindNext && d.unreached != nil || d.untested()
-	s.moved = offers && now.Sub(d.offered) >= handOverTime || d.ctx.Err() != nil && (s.cause != nil || d.doubted())
-	return s
 }
 
 // untested reports whether a stand-in has still to make its first probe. d.mu is held.
@@ -118,6 +141,7 @@ func (d *Duty) setClaim(c claim) {
 		d.offered = time.Time{}
 	}
 	d.claim = c
+	d.trackOffer()
 }
 
 // Elsewhere reports whether the duty is with another frontend. While that is uncertain, it stays with its usual
@@ -141,7 +165,8 @@ func (d *Duty) Record(stage Stage, began time.Time, err error) {
 		if began.Sub(f.last) > declineTime {
 			f.since = began
 		}
-		if f.last = now; now.Sub(f.since) >= node.OutageLogDelay {
+		f.last = now
+		if now.Sub(f.since) >= node.OutageLogDelay {
 			f.cause, f.until = err, now.Add(declineTime)
 		}
 	case d.stateLocked().standsBy: // a late success of a small message does not take the duty back

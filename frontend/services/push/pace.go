@@ -16,50 +16,51 @@ const (
 	// searchInterval is the time between two requests while the messages may be at fault instead (parked.go).
 	searchInterval = 100 * time.Millisecond
 	// slowAfter is how long requests in flight can keep the next one from beginning, because their messages may be what
-	// makes the server hang. For crowdedFor after the server was crowded, this gives only a second request.
-	slowAfter  = time.Second
-	crowdedFor = 5 * time.Minute
+	// makes the server hang. For overloadedFor after the server was overloaded, this allows only two requests.
+	slowAfter     = time.Second
+	overloadedFor = 5 * time.Minute
 )
 
-// outcome says what a request has shown about the server.
-type outcome int
+// ServerState says what a request has shown about the server.
+type ServerState int
 
+// The states.
 const (
-	served       outcome = iota // the server has taken the request, though perhaps not every message of it
-	refused                     // the server works, and says that the messages are at fault
-	failed                      // the server or the messages may be at fault
-	unreachable                 // the server has got no message
-	crowded                     // the server has too much to do
-	crowdedAgain                // crowded with the same message as before, which may be the cause
+	ServerOK              ServerState = iota // it has taken the request, though perhaps not every message of it
+	ServerRefused                            // it works, and says that the messages are at fault
+	ServerFailed                             // it or the messages may be at fault
+	ServerUnreachable                        // it has got no message
+	ServerOverloaded                         // it has too much to do
+	serverOverloadedAgain                    // overloaded with the same message as before, which may be the cause
 )
 
-// String returns the outcome as metrics show it.
-func (o outcome) String() string {
-	return [...]string{"served", "failed", "failed", "failed", "crowded", "crowded"}[o]
+// label returns the state as metrics show it.
+func (s ServerState) label() string {
+	return [...]string{"served", "failed", "failed", "failed", "crowded", "crowded"}[s]
 }
 
 // pace decides how many requests of a queue may be in flight at a time. It begins with one, adds one for each that
-// shows that the server works, and halves their number if the server is crowded. The owner guards it.
+// shows that the server works, and halves their number if the server is overloaded. The owner guards it.
 type pace struct {
 	limit int
 	busy  int
 	// failures counts the requests since the server last worked, and outages those with the server certainly at fault.
 	failures, outages int
 	probed            time.Time // when the last request began
-	crowded           time.Time // when the server last had too much to do, or messages had to be held
-	// suspects are the first failuresMax messages with which the server was crowded since it last worked.
+	overloadedAt      time.Time // when the server last had too much to do, or messages had to be held
+	// suspects are the first failuresMax messages with which the server was overloaded since it last worked.
 	suspects []protocol.MessageID
 }
 
-// crowdedWith returns the outcome of a request with a message at which the server was crowded.
-func (p *pace) crowdedWith(id protocol.MessageID) outcome {
+// overloadedWith returns the state of a server that was overloaded by a request with a message.
+func (p *pace) overloadedWith(id protocol.MessageID) ServerState {
 	if slices.Contains(p.suspects, id) {
-		return crowdedAgain
+		return serverOverloadedAgain
 	}
 	if len(p.suspects) < failuresMax {
 		p.suspects = append(p.suspects, id)
 	}
-	return crowded
+	return ServerOverloaded
 }
 
 // probesAreTaken reports whether the server is only probed, and the last probe had a message.
@@ -81,7 +82,7 @@ func (p *pace) free(now time.Time, most int, canPark bool) (n int, wait time.Dur
 		return n, 0
 	case n > 0:
 		interval = searchInterval
-	case now.Sub(p.crowded) < crowdedFor:
+	case now.Sub(p.overloadedAt) < overloadedFor:
 		most = min(most, 2)
 	}
 	if p.busy >= most {
@@ -100,9 +101,9 @@ func (p *pace) begin(now time.Time) {
 }
 
 // end notes how a request has ended.
-func (p *pace) end(now time.Time, o outcome, most int) {
+func (p *pace) end(now time.Time, server ServerState, most int) {
 	p.busy--
-	if o == served || o == refused {
+	if server == ServerOK || server == ServerRefused {
 		if p.failures >= failuresMax { // the server may still be weak
 			p.limit = 0
 		}
@@ -110,13 +111,14 @@ func (p *pace) end(now time.Time, o outcome, most int) {
 		return
 	}
 	p.failures++
-	if o == unreachable || o == crowded {
+	if server == ServerUnreachable || server == ServerOverloaded {
 		p.outages++
-	} else if o == failed && p.outages >= failuresMax { // the server answers again, and the probe may be a bad message
+	} else if server == ServerFailed && p.outages >= failuresMax {
+		// The server responds again, and the probe may be a poison message.
 		p.outages = failuresMax - 1
 	}
-	if o == crowded || o == crowdedAgain {
-		p.limit, p.crowded = p.limit/2, now
+	if server == ServerOverloaded || server == serverOverloadedAgain {
+		p.limit, p.overloadedAt = p.limit/2, now
 	}
 	if p.outages >= failuresMax {
 		p.limit = 0

@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"chasqui/frontend/protocol"
-	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
 
 // If many requests in a row get an answer such as 500, the server is broken, or all those messages are bad. Only other
 // messages can tell. But failed messages come back before the others, and each receive brings them nearer to the
 // dead-letter queue. So they are parked: they stay hidden, and only one comes back in each probeInterval. All come back
-// when the server works, or after parkedLease if this frontend stops. While a crowded server is only probed, the other
-// messages get the probes first.
+// when the server works, or after parkedLease if this frontend stops. While an overloaded server is only probed, the
+// other messages get the probes first.
 
 const (
 	// parkedMax bounds the parked messages of a queue. Beyond it, the server is only probed. A message that gets no turn
@@ -24,37 +23,53 @@ const (
 	parkedLease = 2 * time.Minute
 )
 
-// parked is the messages of a failed request, with nothing but their receipt handles.
+// parked is the messages of a failed request.
 type parked struct {
-	messages []protocol.ReceivedMessage
-	faulty   []string // see result
+	// entries have their receipt handles, and say which of them are at fault.
+	entries []protocol.VisibilityEntry
 	// due is when their backoff ends, and renew when they must be hidden again.
 	due, renew time.Time
 }
 
-// retry lets the messages of a request come again after their waits, or parks them.
-func (q *queue) retry(ctx context.Context, record *catalog.Queue, r *result,
-	messages []protocol.ReceivedMessage, waits []time.Duration) {
-	suspect := r.outcome == failed || r.outcome == crowdedAgain || r.outcome == crowded && !r.again
+// hiddenFor returns the entries that hide the messages for some time. They can become dead letters only if released.
+func (p *parked) hiddenFor(timeout time.Duration, released bool) []protocol.VisibilityEntry {
+	entries := make([]protocol.VisibilityEntry, len(p.entries))
+	for i, entry := range p.entries {
+		entries[i] = hide(entry.ReceiptHandle, timeout)
+		entries[i].Failed = released && entry.Failed
+	}
+	return entries
+}
+
+// mustPark reports whether the messages of a request that has just ended must be parked.
+func (r *Request) mustPark(server ServerState) bool {
+	suspect := server == ServerFailed || server == ServerOverloaded || server == serverOverloadedAgain
+	if !suspect || r.plan.FixedConcurrency || r.wantsHold() {
+		return false
+	}
+	q := r.queue
 	q.mu.Lock()
-	parks := suspect && !r.unsent && q.pace.failures >= failuresMax && q.parkedMessages < parkedMax
-	q.mu.Unlock()
-	if !parks || len(messages) == 0 {
-		q.putOffFailed(ctx, messages, waits, r.failure(record), r.faulty)
-		return
-	}
-	now, wait := q.host.Clock.Now(), slices.Max(waits)
+	defer q.mu.Unlock()
+	return q.pace.failures >= failuresMax && q.parkedMessages < parkedMax
+}
+
+// park hides the messages of a request, which have all failed, and leaves them to tendParked.
+func (r *Request) park(ctx context.Context) {
+	q := r.queue
+	now, wait := q.host.Clock.Now(), r.longestRetry()
 	hidden := max(wait, parkedLease)
-	if !q.putOffFailed(ctx, messages, slices.Repeat([]time.Duration{hidden}, len(messages)), r.failure(record), nil) {
-		return
+	p := parked{entries: r.retryEntries(), due: now.Add(wait), renew: now.Add(hidden - parkedLease/2)}
+	entries := p.hiddenFor(hidden, false)
+	for i := range entries {
+		entries[i].Failure = p.entries[i].Failure // the queue remembers it, so later commands need not
 	}
-	p := parked{faulty: r.faulty, due: now.Add(wait), renew: now.Add(hidden - parkedLease/2)}
-	for i := range messages {
-		p.messages = append(p.messages, protocol.ReceivedMessage{ReceiptHandle: messages[i].ReceiptHandle})
+	if !q.putOff(ctx, entries) {
+		return
 	}
 	q.mu.Lock()
 	first := q.parkedMessages == 0
-	q.newlyParked, q.parkedMessages = append(q.newlyParked, p), q.parkedMessages+len(messages)
+	q.newlyParked = append(q.newlyParked, p)
+	q.parkedMessages += len(entries)
 	q.mu.Unlock()
 	if first {
 		q.loops.Go("park "+q.key.Name, q.tendParked)
@@ -72,31 +87,27 @@ func (q *queue) tendParked(ctx context.Context) {
 		over := q.pace.failures < failuresMax || q.stopped || elsewhere
 		yields := q.parkedMessages < parkedMax && q.pace.probesAreTaken(q.host.Clock.Now())
 		q.mu.Unlock()
-		var changed []protocol.ReceivedMessage
-		var waits []time.Duration
-		var faulty []string
+
+		var changes []protocol.VisibilityEntry
 		now, left, released := q.host.Clock.Now(), all[:0], 0
 		for _, p := range all {
-			wait := parkedLease
-			switch {
-			case over || !yields && !now.Before(turn) && !now.Before(p.due):
-				wait, turn, released = max(0, p.due.Sub(now)), now.Add(probeInterval), released+len(p.messages)
-				faulty = append(faulty, p.faulty...)
-			case now.Before(p.renew):
-				left = append(left, p)
+			hasTurn := !yields && !now.Before(turn) && !now.Before(p.due)
+			if over || hasTurn {
+				changes = append(changes, p.hiddenFor(max(0, p.due.Sub(now)), true)...)
+				turn = now.Add(probeInterval)
+				released += len(p.entries)
 				continue
-			default:
+			}
+			if !now.Before(p.renew) {
+				changes = append(changes, p.hiddenFor(parkedLease, false)...)
 				p.renew = now.Add(parkedLease / 2)
-				left = append(left, p)
 			}
-			for i := range p.messages {
-				changed, waits = append(changed, p.messages[i]), append(waits, wait)
-			}
+			left = append(left, p)
 		}
-		for i := 0; i < len(changed); i += batchMax {
-			const failureIsKnown = "" // retry has reported it
-			q.putOffFailed(ctx, changed[i:min(i+batchMax, len(changed))], waits[i:], failureIsKnown, faulty)
+		for batch := range slices.Chunk(changes, batchMax) {
+			q.putOff(ctx, batch)
 		}
+
 		q.mu.Lock()
 		q.parkedMessages -= released
 		all, more = left, q.parkedMessages > 0

@@ -12,10 +12,8 @@ import (
 	"net/url"
 	"time"
 
-	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/rpc"
 )
 
 // If a request gets no answer, the fault may be with the message, the server, or the way from this frontend. A probe
@@ -68,7 +66,8 @@ func (d *Duty) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := d.pusher.client.Transport.RoundTrip(request)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.askedAt = (time.Time{}); err != nil {
+	d.askedAt = time.Time{}
+	if err != nil {
 		d.doubts++
 	} else if d.unreached != nil && !d.stateLocked().standsBy { // no frontend reached the server, and now it is back
 		d.unreached, d.resolved = nil, d.doubts
@@ -76,10 +75,11 @@ func (d *Duty) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// tend starts a probe if one is due.
+// tend runs in each round. It follows the handover, and starts a probe if one is due.
 func (d *Duty) tend() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.trackOffer()
 	now, s := d.pusher.host.Clock.Now(), d.stateLocked()
 	if !d.askedAt.IsZero() && now.Sub(d.askedAt) >= unansweredMax {
 		d.doubts, d.askedAt = d.doubts+1, now
@@ -105,6 +105,7 @@ func (d *Duty) tend() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.probing, d.probedAt, d.unreached, d.resolved = false, now, err, max(d.resolved, doubts)
+		d.trackOffer()
 	})
 }
 
@@ -125,16 +126,13 @@ func (d *Duty) probe() error {
 	}
 	u, err := url.Parse(address)
 	if err != nil {
-		return withoutURL(err)
+		return WithoutURL(err)
 	}
 	conn, err := d.pusher.dial(ctx, hostPort(u))
 	if err == nil {
 		err = testConnection(ctx, conn, u)
 	}
-	if err == nil || IsFrontendFault(err) {
-		return err
-	}
-	return &ApplicationError{fmt.Sprintf("%s://%s cannot be reached: %s", u.Scheme, u.Host, rpc.Reason(err))}
+	return unreachable(address, err)
 }
 
 // testConnection finds out whether TLS works and large packets arrive, and closes the connection. It sends only empty
@@ -177,16 +175,27 @@ func (d *Duty) verdict(doubt uint64) (cutOff, known bool) {
 	}
 }
 
-// isCutOff holds the messages of a request without an answer until it is known who is at fault. It returns false if
-// the request counts against them. until is when other consumers get them.
-func (q *queue) isCutOff(ctx context.Context, messages []protocol.ReceivedMessage, until *time.Time) bool {
-	doubt := q.duty.doubt()
-	for began := q.host.Clock.Now(); node.Since(q.host.Clock, began) < verdictMax; {
-		if cutOff, known := q.duty.verdict(doubt); known {
+// Diagnose takes the error of an attempt that got no response, and holds the messages until it is known who is at
+// fault. If the attempt must not count against them, IsFrontendFault is true for the result.
+func (r *Request) Diagnose(ctx context.Context, err error) error {
+	if IsFrontendFault(err) || !r.isCutOff(ctx) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errCutOff, err)
+}
+
+// isCutOff waits for the verdict of the probes. Without one, this frontend takes the blame.
+func (r *Request) isCutOff(ctx context.Context) bool {
+	clock := r.queue.host.Clock
+	doubt := r.Duty.doubt()
+	for began := clock.Now(); node.Since(clock, began) < verdictMax; {
+		if cutOff, known := r.Duty.verdict(doubt); known {
 			return cutOff
 		}
-		if until.Sub(q.host.Clock.Now()) < verdictHold/3 && !q.extend(ctx, messages, verdictHold, until) ||
-			node.Wait(ctx, q.host.Clock, verdictPause) != nil {
+		if r.until.Sub(clock.Now()) < verdictHold/3 && !r.extend(ctx, verdictHold) {
+			break
+		}
+		if node.Wait(ctx, clock, verdictPause) != nil {
 			break
 		}
 	}

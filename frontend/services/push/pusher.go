@@ -3,7 +3,6 @@ package push
 import (
 	"context"
 	"errors"
-	"net/http"
 	"net/netip"
 	"strings"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"chasqui/frontend/extension"
-	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -46,66 +44,13 @@ type Config struct {
 	Isolated func() bool
 }
 
-// Remote exchanges messages with queues elsewhere. *source.Service implements it.
-type Remote interface {
-	// Forward gives messages to the queue elsewhere that the record of their queue names. Without messages it only asks
-	// whether there is such a queue.
-	Forward(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage,
-		through *Egress, duty *Duty) (Forwarded, error)
+// Workers are the services that a Pusher runs.
+type Workers struct {
+	// SinkOf returns the sink for the messages of a queue.
+	SinkOf func(record *catalog.Queue) Sink
 	// Fetch fetches the messages of a queue's source until ctx ends. Meanwhile the queue may have none.
-	Fetch(ctx context.Context, queue metadata.QueueKey, through *Egress, duty *Duty)
-}
-
-// Forwarded is what a queue elsewhere has done with messages.
-type Forwarded struct {
-	// Accepted has the receipt handles of those that it has, and Failed of those that it refuses because they are at
-	// fault.
-	Accepted, Failed []string
-	// InDoubt has those that it may have, and would recognise if they came again soon.
-	InDoubt []string
-	// Retry says that some others are not at fault: the queue did not answer, has too much to do, or refuses all.
-	Retry bool
-}
-
-// Topics gives messages of topics to subscribers. *topics.Service implements it.
-type Topics interface {
-	// Deliver gives messages of a topic to the subscriber whose queue this is, and says what is to become of each. It
-	// calls post to send one to an HTTP server, which returns the status of the answer.
-	Deliver(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage, post Post) ([]Disposition,
-		error)
-	// DeliveryRate returns how many messages of a topic the subscriber gets in a second at most, 0 for any number.
-	DeliveryRate(ctx context.Context, queue *catalog.Queue) (int, error)
-	// SealSecrets encrypts the password and the endpoint in the settings of a subscription, if they are in plain text.
-	SealSecrets(ctx context.Context, queue *catalog.Queue) error
-	// Overdue reports whether a message for an HTTP server is about to expire. GiveUp is Deliver for such messages if the
-	// server cannot take them now: they go to the dead-letter queue, or are kept as failed deliveries.
-	Overdue(m *protocol.ReceivedMessage) bool
-	GiveUp(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage) ([]Disposition, error)
-	// ReportExpired tells operators of the messages that have expired in any subscription.
-	ReportExpired(ctx context.Context) error
-	// ReportFailed tells operators of the failed deliveries that a subscription keeps, and reports whether it has any.
-	ReportFailed(ctx context.Context, queue *catalog.Queue) (found bool, err error)
-}
-
-// Post sends a request to the HTTP server of a queue, and returns the status of the answer.
-type Post func(ctx context.Context, header http.Header, body []byte) (status int, err error)
-
-// Disposition says what is to become of a message: it is deleted, or given again after a time.
-type Disposition struct {
-	RetryAfter time.Duration
-	// Cause says why the message waits. It is an *ApplicationError if the HTTP server of the subscription is at fault.
-	// If the message is deleted, ReportFor says how long the cause holds all the same, unless the subscription changes.
-	Cause     error
-	ReportFor time.Duration
-	// NotAnAttempt says that the subscriber has not got the message, and that another receive would count against it.
-	// So the message is held for the next attempt.
-	NotAnAttempt bool
-	// Throttled says that the message waits for a limit, or for something else that holds at every frontend.
-	Throttled bool
-	// DeadLetter, unless it is nil, begins when the message is deleted.
-	DeadLetter DeadLetter
-	// Failure, unless it is "", says why the delivery has failed for good. The delete then keeps the message.
-	Failure string
+	Fetch         func(ctx context.Context, queue metadata.QueueKey, through *Egress, duty *Duty)
+	Subscriptions Subscriptions
 }
 
 // Catalog says which queues and hosts there are. *metadata.Client implements it.
@@ -133,8 +78,7 @@ type Pusher struct {
 	records  Records
 	frontend *extension.Frontend
 	queues   extension.Queues
-	remote   Remote
-	topics   Topics
+	workers  Workers
 	guard    guard
 	Egress
 	feedMemory    *memory
@@ -156,11 +100,11 @@ type Pusher struct {
 }
 
 // New returns a Pusher that works until Close.
-func New(host node.Host, config Config, catalog Catalog, records Records, f *extension.Frontend, topics Topics,
-	remote Remote) *Pusher {
+func New(host node.Host, config Config, catalog Catalog, records Records, f *extension.Frontend,
+	workers Workers) *Pusher {
 	p := &Pusher{
 		host: host.With("part", "push"), config: config, catalog: catalog, records: records,
-		frontend: f, queues: f.Queues("chasqui, which pushes the messages"), topics: topics, remote: remote,
+		frontend: f, queues: f.Queues("chasqui, which pushes the messages"), workers: workers,
 		guard: guard{targets: config.Targets}, names: map[string][]netip.AddrPort{},
 		loops: host.Tasks.Group(), Egress: Egress{memory: newMemory(memoryMax), requests: host.Tasks.Group()},
 		feedMemory: newMemory(feedMemoryMax), runs: host.Tasks.Group(), heard: map[string]heardDeclines{},
@@ -240,7 +184,7 @@ func (p *Pusher) start(ctx context.Context, key dutyKey, c claim, queues map[dut
 	client.Transport = d
 	through := &Egress{client: &client, memory: p.memory, requests: p.requests}
 	if key.fetches {
-		p.loops.Go("fetch "+key.Name, func(context.Context) { p.remote.Fetch(d.ctx, key.QueueKey, through, d) })
+		p.loops.Go("fetch "+key.Name, func(context.Context) { p.workers.Fetch(d.ctx, key.QueueKey, through, d) })
 		return d
 	}
 	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: make(chan struct{}, 1),

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -30,7 +28,7 @@ const (
 	overheadBytes = 1 << 10
 )
 
-// queue pushes the messages of one queue.
+// queue is the loop that pushes the messages of one queue.
 type queue struct {
 	*Pusher
 	key     metadata.QueueKey
@@ -40,10 +38,10 @@ type queue struct {
 
 	ended    chan struct{} // has room for one: a request has ended
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
-	failed   chan struct{} // has room for one: a subscription has kept a failed delivery
-	next     time.Time     // when a subscriber with a limited rate may get more; only run uses it
+	failed   chan struct{} // has room for one: the queue has kept a failed delivery
+	next     time.Time     // when a destination with a limited rate may get more; only run uses it
 	sealAt   time.Time     // when sealSecrets may try again; only run uses it
-	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
+	// overdue says that the last messages were about to expire (shed.go); only run uses it.
 	overdue bool
 	// backlogged says that the last receive got the whole batch that it asked for (backlog.go); only run uses it.
 	backlogged bool
@@ -55,7 +53,7 @@ type queue struct {
 	pace         pace
 	trouble      error     // why the last request has failed, nil if it was served
 	stopped      bool      // run has ended
-	held         int       // requests that wait in keep
+	held         int       // requests that wait in Request.hold
 	isolateUntil time.Time // see isolates
 	deleting     *deletion // the batch that deleteTogether fills, or nil
 	// newlyParked has what tendParked has not seen yet, and parkedMessages counts all parked messages.
@@ -68,6 +66,23 @@ type queue struct {
 	cause      error
 	causeUntil time.Time
 	causeAt    destination
+}
+
+// route is the record of a queue, with its sink and the plan that the sink has made from it.
+type route struct {
+	Record *catalog.Queue
+	sink   Sink
+	plan   *Plan
+}
+
+func (q *queue) routeOf(record *catalog.Queue) route {
+	sink := q.workers.SinkOf(record)
+	return route{Record: record, sink: sink, plan: new(sink.Plan(record))}
+}
+
+// visibility returns the visibility timeout of received messages.
+func (r route) visibility() time.Duration {
+	return cmp.Or(r.plan.Visibility, time.Duration(r.Record.Attributes.VisibilityTimeout)*time.Second)
 }
 
 // run receives messages and has them pushed, until ctx ends. A receive in flight goes on until lasting ends, because it
@@ -118,8 +133,9 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	if err != nil {
 		return err
 	}
-	q.follows(record)
-	if record.Attributes.PushFormat == catalog.PushTopic && record.Attributes.KeepDeleted > 0 {
+	to := q.routeOf(record)
+	q.follows(to)
+	if to.plan.KeepsFailures {
 		q.beginWatching()
 	}
 	if record.Attributes.PushUrl == "" { // push was switched off, and the next round ends this loop
@@ -131,102 +147,109 @@ func (q *queue) step(ctx, lasting context.Context) error {
 			"its server responded with 410 (Gone), so it gets no more messages")
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
-	q.awaitBatch(ctx, record)
-	most, err := q.awaitFree(ctx, record)
-	if err != nil || most == 0 && !q.overdue {
+
+	q.awaitBatch(ctx, to)
+	free, err := q.awaitFree(ctx, to)
+	if err != nil || free == 0 && !q.overdue {
 		return err
 	}
 	polled, err := q.awaitMessages(ctx, record)
-	if err != nil || ctx.Err() != nil {
+	if err != nil || ctx.Err() != nil || q.duty.state().standsBy {
 		return err
 	}
-	if q.duty.state().standsBy {
-		return nil
-	}
-	if _, err := q.urlOf(ctx, record); err != nil {
+	return q.pushNext(ctx, lasting, to, free, polled)
+}
+
+// pushNext receives messages for up to free requests, and begins these. polled says that a long poll has just ended.
+func (q *queue) pushNext(ctx, lasting context.Context, to route, free int, polled bool) error {
+	rate, err := q.prepare(ctx, to)
+	if err != nil {
 		return err
-	}
-	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
-		return err
-	}
-	rate := 0
-	if record.Attributes.PushFormat == catalog.PushTopic {
-		if rate, err = q.topics.DeliveryRate(ctx, record); err != nil {
-			return err
-		}
 	}
 	if rate > 0 {
-		most = min(most, rate)
-		if wait := q.next.Sub(q.host.Clock.Now()); wait > 0 && !q.overdue {
+		switch wait := q.next.Sub(q.host.Clock.Now()); {
+		case wait <= 0:
+			free = min(free, rate)
+		case q.overdue:
+			free = 0
+		default:
 			return node.Wait(ctx, q.host.Clock, wait)
-		} else if wait > 0 {
-			most = 0
 		}
 	}
-	sheds := most == 0 // the subscriber cannot take the overdue messages
-	switch {
-	case sheds:
-		most = batchMax
-	case inBatches(record) && !q.isolates():
-		requests := most
-		if record.FIFO { // concurrent requests could split a message group
-			requests = 1
-		}
-		batchSize := record.Attributes.PushMessagesMax()
-		most = min(requests, batchMax/batchSize) * batchSize
-	case inBatches(record), record.FIFO && !isFeed(record.Name):
-		most = 1 // several could be of one group, and would have to wait for one another
-	}
-	size := record.Attributes.MaximumMessageSize + overheadBytes
-	if most = q.reserve(ctx, record, size, min(most, batchMax)); most == 0 {
+
+	size := to.Record.Attributes.MaximumMessageSize + overheadBytes
+	wanted := q.reserve(ctx, to.Record, size, q.receiveSize(to, free))
+	if wanted == 0 {
 		return nil
 	}
-	until := q.host.Clock.Now().Add(holdOf(record))
-	messages, err := q.receive(lasting, record, most)
-	q.release(record, most*size-sizeOf(messages))
+	until := q.host.Clock.Now().Add(to.visibility())
+	messages, err := q.receive(lasting, to, wanted)
+	q.release(to.Record, wanted*size-sizeOf(messages))
 	if errors.Is(err, extension.ErrQueueChanged) {
 		return nil // the next step has the new record
 	}
 	if err != nil {
 		return err
 	}
-	q.overdue = q.allOverdue(record, messages)
-	q.noteBacklog(record, len(messages), most)
+	q.overdue = allOverdue(to.plan.Shedder, messages)
+	q.backlogged = len(messages) == wanted && wanted > 1 && !to.plan.SmallReceives
 	if len(messages) == 0 && !polled { // the backlog has ended
 		return nil
 	}
 	if len(messages) == 0 { // another consumer was faster, or they cannot be decrypted now
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
-	if sheds {
-		messages = q.shed(lasting, record, messages, until)
+
+	if free == 0 {
+		messages = q.shed(lasting, to, messages, until)
 	}
-	q.dispatch(ctx, record, messages, rate, until)
+	q.dispatch(ctx, to, messages, rate, until)
 	return nil
 }
 
-// dispatch begins the requests for messages, at most rate in a second unless that is 0.
-func (q *queue) dispatch(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, rate int,
-	until time.Time) {
-	each := 1
-	switch {
-	case isFeed(record.Name):
-		each = batchMax
-	case inBatches(record):
-		each = record.Attributes.PushMessagesMax()
+// prepare checks that requests can be made, before a receive counts. It returns the rate of Plan.Prepare.
+func (q *queue) prepare(ctx context.Context, to route) (rate int, err error) {
+	_, err = q.urlOf(ctx, to.Record)
+	if err != nil || to.plan.Prepare == nil {
+		return 0, err
 	}
+	return to.plan.Prepare(ctx, to.Record)
+}
+
+// receiveSize returns how many messages to receive if free requests may begin.
+func (q *queue) receiveSize(to route, free int) int {
+	batchSize := to.plan.BatchSize
+	switch {
+	case free == 0: // the messages are overdue, and will be shed
+		return batchMax
+	case to.plan.SmallReceives, batchSize == 0 && !to.Record.FIFO:
+		return min(free, batchMax)
+	case batchSize == 0: // several could be of one message group, and would have to wait for one another
+		return 1
+	case q.isolates():
+		return 1
+	case to.Record.FIFO: // concurrent requests could split a message group
+		return batchSize
+	}
+	return min(free, batchMax/batchSize) * batchSize
+}
+
+// dispatch begins the requests for messages, with at most rate messages per second unless that is 0.
+func (q *queue) dispatch(ctx context.Context, to route, messages []protocol.ReceivedMessage, rate int,
+	until time.Time) {
 	for part := range slices.Chunk(messages, cmp.Or(rate, batchMax)) {
 		if rate > 0 {
-			if wait := q.next.Sub(q.host.Clock.Now()); wait > 0 && node.Wait(ctx, q.host.Clock, wait) != nil {
-				q.release(record, sizeOf(part))
+			wait := q.next.Sub(q.host.Clock.Now())
+			if wait > 0 && node.Wait(ctx, q.host.Clock, wait) != nil {
+				q.release(to.Record, sizeOf(part))
 				continue
 			}
 			q.next = q.host.Clock.Now().Add(time.Duration(len(part)) * time.Second / time.Duration(rate))
 		}
-		for batch := range slices.Chunk(part, each) {
+		for batch := range slices.Chunk(part, max(1, to.plan.BatchSize)) {
 			q.begin()
-			if !q.requests.Go("push", func(ctx context.Context) { q.push(ctx, record, batch, until) }) {
-				q.release(record, sizeOf(batch)) // this frontend stops, and the messages come again
+			if !q.requests.Go("push", q.newRequest(to, batch, until).run) {
+				q.release(to.Record, sizeOf(batch)) // this frontend stops, and the messages come again
 			}
 		}
 	}
@@ -261,61 +284,62 @@ func (q *queue) holderOf(record *catalog.Queue) holder {
 	return by
 }
 
-// isolates reports whether a function gets one message at a time. It does so until the messages of a failed batch have
-// come back, so that a bad one does not take the others to the dead-letter queue.
+// isolates reports whether the server gets one message at a time. It does so until the messages of a failed batch have
+// come back, so that a poison message does not take the others to the dead-letter queue.
 func (q *queue) isolates() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.host.Clock.Now().Before(q.isolateUntil)
 }
 
-// inBatches reports whether a request has several messages of the queue.
-func inBatches(record *catalog.Queue) bool {
-	return record.Attributes.PushFormat == catalog.PushLambda || record.Attributes.PushFormat == catalog.PushSQS
+// awaitFree returns how many requests may begin. If that is none, it waits first, unless messages are overdue.
+func (q *queue) awaitFree(ctx context.Context, to route) (int, error) {
+	free, wait, proven := q.freeRequests(to)
+	if free <= 0 {
+		if !q.overdue {
+			q.await(ctx, q.ended, cmp.Or(wait, awaitTime)) // and then look at the settings again
+		}
+		return 0, nil
+	}
+	// A receive counts, and may bring a message to the dead-letter queue. So the server must at least be there.
+	if !proven && !q.reach(ctx, to) {
+		return 0, node.Wait(ctx, q.host.Clock, pause)
+	}
+	return free, nil
 }
 
-// awaitFree returns how many requests may begin. If that is none, it waits first, unless messages are overdue.
-func (q *queue) awaitFree(ctx context.Context, record *catalog.Queue) (int, error) {
+// freeRequests returns the results of pace.free and pace.proven, unless the plan overrides them.
+func (q *queue) freeRequests(to route) (free int, wait time.Duration, proven bool) {
 	q.mu.Lock()
-	free, wait := q.pace.free(q.host.Clock.Now(), record.Attributes.PushConcurrency, q.parkedMessages < parkedMax)
-	proven := q.pace.proven()
-	if record.Attributes.PushFormat == catalog.PushTopic { // its delivery policy says how often a message is tried
-		free, wait, proven = record.Attributes.PushConcurrency-q.pace.busy, 0, true
-	}
-	if q.held > 0 && isFeed(record.Name) { // held messages are given up if this frontend stops, so they must be few
-		free = 0
-	}
-	q.mu.Unlock()
+	defer q.mu.Unlock()
+	concurrency := to.Record.Attributes.PushConcurrency
 	switch {
-	case free > 0 && proven:
-		return free, nil
-	case free > 0:
-		// A receive counts, and may bring a message to the dead-letter queue. So the server must at least be there.
-		err := q.reach(ctx, record)
-		if err != nil {
-			q.duty.doubt()
-			q.begin()
-			q.end(unreachable, err, record)
-			q.mu.Lock()
-			_, next := q.pace.free(q.host.Clock.Now(), 1, q.parkedMessages < parkedMax)
-			q.mu.Unlock()
-			q.waits(blame(record, nil, err), next)
-			return 0, node.Wait(ctx, q.host.Clock, pause)
-		}
-		return free, nil
-	case q.overdue:
-		return 0, nil
-	case wait == 0:
-		wait = awaitTime // and then look at the settings again
+	case to.plan.KeepsHeld && q.held > 0:
+		return 0, 0, false
+	case to.plan.FixedConcurrency:
+		return concurrency - q.pace.busy, 0, true
 	}
-	timer := q.host.Clock.NewTimer(wait)
+	free, wait = q.pace.free(q.host.Clock.Now(), concurrency, q.parkedMessages < parkedMax)
+	return free, wait, q.pace.proven()
+}
+
+// await waits for a signal, at most for some time.
+func (q *queue) await(ctx context.Context, signal <-chan struct{}, most time.Duration) {
+	timer := q.host.Clock.NewTimer(most)
 	defer timer.Stop()
 	select {
 	case <-timer.C():
-	case <-q.ended:
+	case <-signal:
 	case <-ctx.Done():
 	}
-	return 0, nil
+}
+
+// notify gives a signal, unless one is pending.
+func notify(signal chan<- struct{}) {
+	select {
+	case signal <- struct{}{}:
+	default:
+	}
 }
 
 // isGone reports whether the server wants no more messages, and the queue's attributes have not been set since it said
@@ -326,16 +350,35 @@ func (q *queue) isGone(record *catalog.Queue) bool {
 	return q.goneMs == record.ModifiedMs
 }
 
-// reach connects to the server of a queue, and does not say anything. A queue elsewhere is asked for its attributes.
-func (q *queue) reach(ctx context.Context, record *catalog.Queue) error {
-	u, err := url.Parse(record.Attributes.PushUrl)
-	if err != nil {
-		return err
-	}
+// reach reports whether the destination can be reached. If not, that counts as a failed request.
+func (q *queue) reach(ctx context.Context, to route) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	if record.Attributes.PushFormat == catalog.PushSQS {
-		_, err := q.toRemote(ctx, record, nil)
+	var err, cause error
+	if to.plan.Reach != nil {
+		err = to.plan.Reach(ctx, q.newRequest(to, nil, time.Time{}))
+		cause = err
+	} else {
+		err = q.connect(ctx, to.Record.Attributes.PushUrl)
+		cause = unreachable(to.Record.Attributes.PushUrl, err)
+	}
+	if err == nil {
+		return true
+	}
+	q.duty.doubt()
+	q.begin()
+	q.end(ServerUnreachable, err, to.Record)
+	q.mu.Lock()
+	_, next := q.pace.free(q.host.Clock.Now(), 1, q.parkedMessages < parkedMax)
+	q.mu.Unlock()
+	q.waits(cause, next)
+	return false
+}
+
+// connect opens a connection to the server of a URL, and closes it.
+func (q *queue) connect(ctx context.Context, address string) error {
+	u, err := url.Parse(address)
+	if err != nil {
 		return err
 	}
 	conn, err := q.dial(ctx, hostPort(u))
@@ -352,27 +395,27 @@ func (q *queue) begin() {
 }
 
 // end notes how a request has ended.
-func (q *queue) end(o outcome, trouble error, record *catalog.Queue) {
-	q.outcomes.Of(o.String()).Add(1)
+func (q *queue) end(server ServerState, trouble error, record *catalog.Queue) {
+	q.outcomes.Of(server.label()).Add(1)
 	q.mu.Lock()
-	q.pace.end(q.host.Clock.Now(), o, record.Attributes.PushConcurrency)
+	q.pace.end(q.host.Clock.Now(), server, record.Attributes.PushConcurrency)
 	q.trouble = trouble
 	q.mu.Unlock()
-	select {
-	case q.ended <- struct{}{}:
-	default:
-	}
+	notify(q.ended)
 }
 
 // receive takes up to most messages. There may be none.
-func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([]protocol.ReceivedMessage, error) {
+func (q *queue) receive(ctx context.Context, to route, most int) ([]protocol.ReceivedMessage, error) {
+	record := to.Record
 	request := &protocol.ReceiveMessageRequest{
 		MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
 		SystemAttributeNames: []string{"All"}, MessageAttributeNames: []string{"All"},
-		NoRedrive: spares(record),
+		// Only a failed request makes a dead letter. Otherwise receives that are lost with their response or their
+		// frontend would do so.
+		NoRedrive: to.plan.NoRedrive || record.Attributes.RedrivePolicy != "",
 	}
-	if isRecognised(record) {
-		request.VisibilityTimeout = protocol.Some(int64(holdOf(record) / time.Second))
+	if to.plan.Visibility > 0 {
+		request.VisibilityTimeout = protocol.Some(int64(to.plan.Visibility / time.Second))
 	}
 	began := q.host.Clock.Now()
 	if err := q.rehearse(ctx, record); err != nil {
@@ -385,168 +428,6 @@ func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([
 	}
 	q.duty.Record(Reading, began, err)
 	return messages, err
-}
-
-// spares reports whether only a failed request makes a dead letter, and no receive. Otherwise receives that are lost
-// with their answer or their frontend would do so.
-func spares(record *catalog.Queue) bool {
-	return record.Attributes.PushFormat == catalog.PushSQS || record.Attributes.RedrivePolicy != ""
-}
-
-// push sends messages in one request. Then it deletes those that are done, and puts the others off.
-func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, until time.Time) {
-	defer q.release(record, sizeOf(messages))
-	if record.Attributes.PushFormat == catalog.PushTopic {
-		q.feed(ctx, record, messages, until)
-		return
-	}
-	result, done, kept := q.attempt(ctx, record, messages, &until)
-	end := q.host.Clock.Now().Add(recognisedHold - pushTime(record))
-	var inDoubt []string
-	for wait := pause; ; wait = min(2*wait, recognisedWaitMax) {
-		if soon := result.again && q.host.Clock.Now().Add(wait).Before(end); !soon && !result.unsent {
-			break
-		}
-		q.waits(result.trouble, wait)
-		q.outcomes.Of(result.outcome.String()).Add(1)
-		q.delete(ctx, done, until)
-		done, inDoubt = nil, append(inDoubt, result.inDoubt...)
-		held, paused := q.keep(ctx, record, kept, wait, &until)
-		if held && paused {
-			kept, held = q.keepInDoubt(ctx, kept, inDoubt)
-		}
-		if !held {
-			break
-		}
-		result, done, kept = q.attempt(ctx, record, kept, &until)
-	}
-	if result.gone {
-		q.mu.Lock()
-		q.goneMs = record.ModifiedMs
-		q.mu.Unlock()
-	}
-	if result.outcome == crowded && !result.again {
-		q.mu.Lock()
-		result.outcome = q.pace.crowdedWith(kept[0].MessageID)
-		q.mu.Unlock()
-	}
-	q.end(result.outcome, result.trouble, record)
-	waits := make([]time.Duration, len(kept))
-	for i := range waits {
-		if waits[i] = result.retryAfter; waits[i] == 0 {
-			waits[i] = Backoff(&kept[i], q.host.Random)
-		}
-		if isRecognised(record) {
-			waits[i] = min(waits[i], recognisedWaitMax)
-		}
-		switch {
-		case result.unsent:
-			q.waits(result.trouble, waits[i])
-		case !result.gone:
-			q.waits(blame(record, &kept[i], result.trouble), max(waits[i], retryDelay(record, &kept[i])))
-		}
-	}
-	if record.Attributes.PushFormat == catalog.PushLambda && len(kept) > 1 &&
-		(result.outcome == failed || result.outcome == refused) {
-		q.mu.Lock()
-		q.isolateUntil = q.host.Clock.Now().Add(max(slices.Max(waits), retryDelay(record, &kept[0])) + holdOf(record))
-		q.mu.Unlock()
-	}
-	if record.Attributes.PushFormat != catalog.PushSQS && !result.unsent && !result.gone {
-		for i := range kept {
-			result.faulty = append(result.faulty, kept[i].ReceiptHandle)
-		}
-	}
-	q.retry(ctx, record, &result, kept, waits)
-	q.deleteTogether(ctx, done, until)
-}
-
-// attempt sends messages in one request, and separates those that are done from those that are kept.
-func (q *queue) attempt(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
-	until *time.Time) (result result, done, kept []protocol.ReceivedMessage) {
-	result = q.post(ctx, record, messages)
-	if result.unanswered && !result.unsent && q.isCutOff(ctx, messages, until) {
-		result.outcome, result.unsent, result.trouble = unreachable, true, fmt.Errorf("%w: %w", errCutOff, result.trouble)
-	}
-	q.mu.Lock()
-	q.trouble = result.trouble
-	q.mu.Unlock()
-	if result.outcome != served {
-		return result, nil, messages
-	}
-	done, kept = split(messages, result.failures)
-	return result, done, kept
-}
-
-// delete removes messages that the server has taken. If it fails until their visibility timeout ends, they are pushed
-// again, and ok is false.
-func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage, until time.Time) (ok bool) {
-	return q.deleteAs(ctx, messages, "", until)
-}
-
-// deleteAs is delete with a protocol.DeleteEntry.Failure.
-func (q *queue) deleteAs(ctx context.Context, messages []protocol.ReceivedMessage, failure string,
-	until time.Time) (ok bool) {
-	if len(messages) == 0 {
-		return true
-	}
-	var entries []protocol.DeleteEntry
-	for i := range messages {
-		entries = append(entries, protocol.DeleteEntry{ID: strconv.Itoa(i),
-			ReceiptHandle: messages[i].ReceiptHandle, Failure: failure})
-	}
-	for {
-		failed, err := q.queues.Delete(ctx, q.key, entries)
-		if err == nil {
-			entries = slices.DeleteFunc(entries, func(entry protocol.DeleteEntry) bool {
-				return !slices.ContainsFunc(failed, func(f protocol.FailedEntry) bool {
-					return f.ID == entry.ID && !extension.IsPermanent(&f.Fault)
-				})
-			})
-		}
-		if len(entries) == 0 || errors.Is(err, metadata.ErrNoSuchQueue) ||
-			q.host.Clock.Now().After(until) || node.Wait(ctx, q.host.Clock, pause) != nil {
-			return len(entries) == 0
-		}
-	}
-}
-
-// putOff makes messages visible again after their waits. If it fails, they are visible when their visibility timeout
-// ends.
-func (q *queue) putOff(ctx context.Context, messages []protocol.ReceivedMessage, waits []time.Duration) (ok bool) {
-	return q.putOffFailed(ctx, messages, waits, "", nil)
-}
-
-// putOffFailed is putOff for messages whose push has failed. The queue remembers the failure, as the cause of a dead
-// letter. faulty has the receipt handles of messages that may move to the dead-letter queue.
-func (q *queue) putOffFailed(ctx context.Context, messages []protocol.ReceivedMessage, waits []time.Duration,
-	failure string, faulty []string) (ok bool) {
-	if len(messages) == 0 {
-		return true
-	}
-	entries := visibilityEntries(messages, waits, faulty)
-	for i := range entries {
-		entries[i].Failure = failure
-	}
-	failed, err := q.queues.ChangeVisibility(ctx, q.key, entries)
-	if err != nil {
-		q.host.Log.Debug("messages that could not be pushed will be retried after their visibility timeout", "queue",
-			q.key.Name, "error", err)
-		return false
-	}
-	return len(failed) == 0
-}
-
-func visibilityEntries(messages []protocol.ReceivedMessage, waits []time.Duration,
-	faulty []string) (entries []protocol.VisibilityEntry) {
-	for i := range messages {
-		entries = append(entries, protocol.VisibilityEntry{
-			ID: strconv.Itoa(i), ReceiptHandle: messages[i].ReceiptHandle,
-			VisibilityTimeout: protocol.Some(int64(waits[i] / time.Second)),
-			Failed:            slices.Contains(faulty, messages[i].ReceiptHandle),
-		})
-	}
-	return entries
 }
 
 // sizeOf returns the memory that messages take.

@@ -38,11 +38,7 @@ func TestMessagesThatCouldNotBeDeletedAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host, queues := nodetest.RealHost(t), new(halfAway)
 		q := &queue{Pusher: &Pusher{host: host, queues: queues}, key: metadata.QueueKey{Account: "1", Name: "q"}}
-		var messages []protocol.ReceivedMessage
-		for _, handle := range []string{"a", "b", "old", "c"} {
-			messages = append(messages, protocol.ReceivedMessage{ReceiptHandle: handle})
-		}
-		q.delete(t.Context(), messages, time.Now().Add(time.Minute))
+		q.delete(t.Context(), []string{"a", "b", "old", "c"}, "", time.Now().Add(time.Minute))
 		require.Equal(t, []int{4, 2, 1}, queues.asked)
 	})
 }

@@ -1,112 +1,253 @@
 package push
 
 import (
-	"encoding/hex"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
 	"net/http"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"chasqui/frontend/protocol"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
 
-// headerPrefix begins the headers of AWS's own daemon for this work, that of Elastic Beanstalk's worker environments.
-// Several frameworks read them.
-const headerPrefix = "X-Aws-Sqsd-"
+// holdWaitMax caps the time between two attempts for held messages. A destination that deduplicates then recognises a
+// retry.
+const holdWaitMax = time.Minute
 
-// userAgent begins with the name of that daemon, because some applications accept only that.
-const userAgent = "aws-sqsd/3.0 chasqui"
+// Request is one batch of messages on its way to the destination. A sink may use it until Deliver returns, and must
+// not change its fields.
+type Request struct {
+	route    // has Record
+	Messages []protocol.ReceivedMessage
+	// Egress is the way to the destination, and Duty hears of the failures of this frontend.
+	Egress *Egress
+	Duty   *Duty
 
-// request is what one POST carries: one message in the format body, up to ten in the format lambda.
-type request struct {
-	messages []protocol.ReceivedMessage
-	// id stays the same when the same messages are sent again.
-	id     string
-	header http.Header
-	body   []byte
+	queue    *queue
+	outcomes []Outcome // of the last attempt
+	until    time.Time // when other consumers get the messages
 }
 
-// bodyRequest returns the request for one message: its body, with everything else in headers.
-func bodyRequest(queue string, m *protocol.ReceivedMessage) *request {
-	header := http.Header{}
-	header.Set("Content-Type", "application/json")
-	set := func(name, value string) {
-		if isASCII(name) && !strings.ContainsFunc(value, unicode.IsControl) { // HTTP has no way to send others
-			header.Set(name, value)
+func (q *queue) newRequest(to route, messages []protocol.ReceivedMessage, until time.Time) *Request {
+	return &Request{route: to, Messages: messages, Egress: q.through, Duty: q.duty, queue: q, until: until}
+}
+
+// Timeout returns how long a destination has to respond.
+func Timeout(record *catalog.Queue) time.Duration {
+	return time.Duration(record.Attributes.PushSeconds()) * time.Second
+}
+
+// URL returns the complete URL of the destination.
+func (r *Request) URL(ctx context.Context) (string, error) { return r.queue.urlOf(ctx, r.Record) }
+
+// NewPost returns a POST to the destination.
+func (r *Request) NewPost(ctx context.Context, header http.Header, body []byte) (*http.Request, error) {
+	address, err := r.URL(ctx)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return nil, errors.New("the server's URL is invalid")
+	}
+	request.Header = header
+	return request, nil
+}
+
+// run delivers the messages. It makes further attempts for those that must be held, and settles the others.
+func (r *Request) run(ctx context.Context) {
+	q := r.queue
+	defer q.release(r.Record, sizeOf(r.Messages))
+	result := r.attempt(ctx)
+	heldSince := q.host.Clock.Now()
+	for wait := pause; r.wantsHold(); wait = min(2*wait, holdWaitMax) {
+		heldAfterNext := node.Since(q.host.Clock, heldSince) + wait + Timeout(r.Record)
+		if r.plan.HoldMax > 0 && heldAfterNext >= r.plan.HoldMax {
+			break
+		}
+		if result.Err != nil {
+			q.outcomes.Of(result.Server.label()).Add(1)
+		}
+		r.takeOut(func(o Outcome) bool { return !o.Hold }).settle(ctx, false)
+		q.waits(r.outcomes[0].Cause, wait)
+		if !r.hold(ctx, wait) {
+			break
+		}
+		result = r.attempt(ctx)
+	}
+	r.finish(ctx, result)
+}
+
+// attempt gives the messages to the sink, and notes their outcomes.
+func (r *Request) attempt(ctx context.Context) Result {
+	result := r.sink.Deliver(ctx, r)
+	for i := range min(len(r.outcomes), len(result.Outcomes)) {
+		if r.outcomes[i].Status == InDoubt && result.Outcomes[i].Status.IsRetried() {
+			result.Outcomes[i].Status = InDoubt // the earlier attempt may still have arrived
 		}
 	}
-	for i := range m.Attributes {
-		a := &m.Attributes[i]
+	r.outcomes = result.Outcomes
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	r.queue.trouble = result.Err
+	return result
+}
+
+func (r *Request) wantsHold() bool {
+	return slices.ContainsFunc(r.outcomes, func(o Outcome) bool { return o.Hold })
+}
+
+// takeOut moves the messages whose outcomes match to a request of their own.
+func (r *Request) takeOut(matches func(Outcome) bool) *Request {
+	taken := r.queue.newRequest(r.route, nil, r.until)
+	messages, outcomes := r.Messages, r.outcomes
+	r.Messages, r.outcomes = nil, nil
+	for i, outcome := range outcomes {
+		to := r
+		if matches(outcome) {
+			to = taken
+		}
+		to.Messages = append(to.Messages, messages[i])
+		to.outcomes = append(to.outcomes, outcome)
+	}
+	return taken
+}
+
+// hold keeps the messages hidden, waits, and reports whether they can be sent again. If they went back to their queue,
+// the next receive would bring them nearer to the dead-letter queue. They would also come after the backlog, too late
+// for a FIFO queue to deduplicate them. A queue lets no consumer hold a message for more than 12 hours.
+func (r *Request) hold(ctx context.Context, wait time.Duration) bool {
+	q := r.queue
+	q.countHeld(1)
+	defer q.countHeld(-1)
+	timeout := min(r.visibility(), max(holdWaitMax, 2*Timeout(r.Record)))
+	for {
+		if r.Duty.state().moved && !r.plan.KeepsHeld {
+			return false
+		}
+		// The second command notices a purge during the wait, and renews the cached record if the queue was changed.
+		if !r.extend(ctx, wait+timeout) || node.Wait(ctx, q.host.Clock, wait) != nil || !r.extend(ctx, timeout) {
+			return false
+		}
+		latest, err := q.records.Queue(ctx, q.key.Account, q.key.Name)
 		switch {
-		case strings.HasPrefix(a.DataType, "Binary"):
-		case a.Name == "Content-Type":
-			set(a.Name, string(a.Value))
-		default:
-			set(headerPrefix+"Attr-"+a.Name, string(a.Value))
+		case err != nil || !r.fits(latest):
+			return false
+		case !latest.Attributes.Paused:
+			if r.plan.FollowsRecord && latest.ID == r.Record.ID {
+				r.Record = latest
+			}
+			return true
+		case r.plan.ReleasesOnPause:
+			return r.keepOnlyInDoubt(ctx)
+		}
+		wait = awaitTime
+	}
+}
+
+// countHeld counts a request that begins or ends to wait in hold.
+func (q *queue) countHeld(by int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.pace.overloadedAt = q.host.Clock.Now()
+	q.held += by
+}
+
+// fits reports whether the latest record of the queue has the destination of the request, and allows its size.
+func (r *Request) fits(latest *catalog.Queue) bool {
+	is, was := &latest.Attributes, &r.Record.Attributes
+	sameDestination := is.PushUrl == was.PushUrl && is.PushFormat == was.PushFormat && is.PushKey == was.PushKey
+	return sameDestination && len(r.Messages) <= max(1, r.sink.Plan(latest).BatchSize)
+}
+
+// keepOnlyInDoubt keeps the messages of a paused queue whose delivery must be finished, because the destination may not
+// deduplicate them after the pause. The others go back: their receives do not count. If no message is in doubt, it does
+// nothing, and returns false.
+func (r *Request) keepOnlyInDoubt(ctx context.Context) bool {
+	if !slices.ContainsFunc(r.outcomes, func(o Outcome) bool { return o.Status == InDoubt }) {
+		return false
+	}
+	others := r.takeOut(func(o Outcome) bool { return o.Status != InDoubt })
+	r.queue.putOff(ctx, others.hiddenFor(0))
+	return true
+}
+
+// extend hides the messages for some more time, and reports whether they are still held. It tries again while their
+// queue is unavailable and gives them to no other consumer.
+func (r *Request) extend(ctx context.Context, timeout time.Duration) bool {
+	clock := r.queue.host.Clock
+	entries := r.hiddenFor(timeout)
+	for {
+		began := clock.Now()
+		held, err := r.queue.changeVisibility(ctx, entries)
+		if err == nil {
+			r.until = began.Add(timeout)
+			return held
+		}
+		if errors.Is(err, metadata.ErrNoSuchQueue) || node.Wait(ctx, clock, pause) != nil || clock.Now().After(r.until) {
+			return false
 		}
 	}
-	set(headerPrefix+"Msgid", m.MessageID.String())
-	set(headerPrefix+"Queue", queue)
-	set(headerPrefix+"Receive-Count", system(m, "ApproximateReceiveCount"))
-	set(headerPrefix+"Sender-Id", system(m, "SenderId"))
-	if ms, err := strconv.ParseInt(system(m, "ApproximateFirstReceiveTimestamp"), 10, 64); err == nil {
-		set(headerPrefix+"First-Received-At", time.UnixMilli(ms).UTC().Format(time.RFC3339))
+}
+
+func (r *Request) hiddenFor(timeout time.Duration) (entries []protocol.VisibilityEntry) {
+	for i := range r.Messages {
+		entries = append(entries, hide(r.Messages[i].ReceiptHandle, timeout))
 	}
-	return &request{messages: []protocol.ReceivedMessage{*m}, id: m.MessageID.String(), header: header, body: m.Body}
+	return entries
 }
 
-func isASCII(text string) bool {
-	return !strings.ContainsFunc(text, func(c rune) bool { return c > unicode.MaxASCII })
-}
-
-// system returns a system attribute of a message.
-func system(m *protocol.ReceivedMessage, name string) string {
-	i := slices.IndexFunc(m.SystemAttributes, func(p protocol.Pair) bool { return p.Name == name })
-	if i < 0 {
-		return ""
+func (r *Request) handles() (handles []string) {
+	for i := range r.Messages {
+		handles = append(handles, r.Messages[i].ReceiptHandle)
 	}
-	return m.SystemAttributes[i].Value
+	return handles
 }
 
-// ReceiveCount returns how often a message has been received.
-func ReceiveCount(m *protocol.ReceivedMessage) int {
-	n, _ := strconv.Atoi(system(m, "ApproximateReceiveCount")) // which is a number
-	return n
-}
-
-const (
-	backoffMax    = 15 * time.Minute
-	retryAfterMax = time.Hour
-)
-
-// Backoff returns when a message that could not be pushed is to come again.
-func Backoff(m *protocol.ReceivedMessage, random node.Random) time.Duration {
-	return backoff(ReceiveCount(m), float64(random.Uint64()>>11)/(1<<53))
-}
-
-// backoff returns when a message that was received n times is to come again: after 2, 4, 8 seconds and so on. Half of
-// that is random, a number from 0 to 1.
-func backoff(n int, random float64) time.Duration {
-	whole := backoffMax
-	if n < 10 {
-		whole = min(backoffMax, time.Second<<max(1, n))
+// finish tells the pace how the last attempt has ended, and settles or parks the messages.
+func (r *Request) finish(ctx context.Context, result Result) {
+	q, server := r.queue, result.Server
+	q.mu.Lock()
+	if result.Gone {
+		q.goneMs = r.Record.ModifiedMs
 	}
-	return whole/2 + time.Duration(random*float64(whole/2))
-}
-
-// retryAfter returns how long a server wants to be left alone, or 0 if it does not say so.
-func retryAfter(response *http.Response, now time.Time) time.Duration {
-	text := response.Header.Get("Retry-After")
-	wait := time.Duration(0)
-	if seconds, err := strconv.Atoi(text); err == nil {
-		wait = time.Duration(min(seconds, int(retryAfterMax/time.Second))) * time.Second
-	} else if at, err := http.ParseTime(text); err == nil {
-		wait = at.Sub(now)
+	if server == ServerOverloaded && !r.wantsHold() {
+		server = q.pace.overloadedWith(r.Messages[0].MessageID)
 	}
-	return max(0, min(wait, retryAfterMax))
+	q.mu.Unlock()
+	q.end(server, result.Err, r.Record)
+	if r.outcomes == nil {
+		q.waits(result.Err, r.visibility())
+		return
+	}
+
+	for i, outcome := range r.outcomes {
+		if outcome.Status.IsRetried() && outcome.RetryAfter == 0 {
+			r.outcomes[i].RetryAfter = min(Backoff(&r.Messages[i], q.host.Random), cmp.Or(r.plan.BackoffMax, backoffMax))
+		}
+	}
+	if r.plan.AllOrNothing && len(r.Messages) > 1 && (server == ServerFailed || server == ServerRefused) {
+		comeBack := max(r.longestRetry(), retryDelay(r.Record, &r.Messages[0]))
+		q.mu.Lock()
+		q.isolateUntil = q.host.Clock.Now().Add(comeBack + r.visibility())
+		q.mu.Unlock()
+	}
+	if r.mustPark(server) {
+		r.report()
+		r.park(ctx)
+		return
+	}
+	r.settle(ctx, r.plan.SharesDeletes)
 }
 
-func hexOf(digest protocol.Digest) string { return hex.EncodeToString(digest[:]) }
+func (r *Request) longestRetry() (longest time.Duration) {
+	for _, outcome := range r.outcomes {
+		longest = max(longest, outcome.RetryAfter)
+	}
+	return longest
+}

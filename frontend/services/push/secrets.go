@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/level/feature"
@@ -23,17 +22,6 @@ func (q *queue) urlOf(ctx context.Context, record *catalog.Queue) (string, error
 	return q.frontend.Keys().DecryptURL(ctx, record, record.Attributes.PushUrl)
 }
 
-// toRemote is Remote.Forward with the complete URL.
-func (q *queue) toRemote(ctx context.Context, record *catalog.Queue,
-	messages []protocol.ReceivedMessage) (_ Forwarded, err error) {
-	opened := *record
-	opened.Attributes.PushUrl, err = q.urlOf(ctx, record)
-	if err != nil {
-		return Forwarded{}, err
-	}
-	return q.remote.Forward(ctx, &opened, messages, q.through, q.duty)
-}
-
 // sealSecrets encrypts what a stored record has in plain text. That needs the catalog, so a failure must not stop
 // deliveries.
 func (q *queue) sealSecrets(ctx context.Context, record *catalog.Queue) {
@@ -41,8 +29,8 @@ func (q *queue) sealSecrets(ctx context.Context, record *catalog.Queue) {
 		return
 	}
 	err := q.sealURL(ctx, record)
-	if err == nil && record.Attributes.PushFormat == catalog.PushTopic {
-		err = q.topics.SealSecrets(ctx, record)
+	if err == nil {
+		err = q.workers.Subscriptions.SealSecrets(ctx, record)
 	}
 	if err != nil && ctx.Err() == nil {
 		q.sealAt = q.host.Clock.Now().Add(sealRetry)

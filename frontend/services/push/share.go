@@ -98,7 +98,8 @@ func (p *Pusher) isIsolated() bool { return p.config.Isolated != nil && p.config
 func (p *Pusher) announce(duties map[dutyKey]*Duty, uninformed bool) {
 	var declined []uint32
 	for key, d := range duties {
-		if d.tend(); d.state().cause != nil {
+		d.tend()
+		if d.state().cause != nil {
 			declined = append(declined, key.hash())
 		}
 	}

@@ -43,8 +43,8 @@ func ParseSecrets(text string) (Secrets, error) {
 	return secrets, nil
 }
 
-// sign returns the headers that show who has sent a request: its id, its time and a signature by each secret.
-func (s Secrets) sign(id string, at time.Time, body []byte) map[string]string {
+// Sign returns the headers that show who has sent a request: its id, its time and a signature by each secret.
+func (s Secrets) Sign(id string, at time.Time, body []byte) map[string]string {
 	seconds := strconv.FormatInt(at.Unix(), 10)
 	var signatures []string
 	for _, secret := range s {

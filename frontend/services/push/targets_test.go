@@ -130,7 +130,7 @@ func TestConnectionsAreCheckedOneByOne(t *testing.T) {
 	require.Equal(t, "shop.example.org:443", hostPort(u))
 }
 
-func TestAConnectionServesSeveralMessagesOfATopic(t *testing.T) {
+func TestAConnectionServesSeveralMessages(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
 		_, err := answer.Write(make([]byte, 10<<10))
 		if err != nil {
@@ -145,12 +145,14 @@ func TestAConnectionServesSeveralMessagesOfATopic(t *testing.T) {
 	}
 	server.Start()
 	defer server.Close()
-	q := &queue{through: &Egress{client: server.Client()}}
-	record := &catalog.Queue{Attributes: catalog.Attributes{PushUrl: server.URL, PushTimeout: 15}}
+	r := &Request{Egress: &Egress{client: server.Client()}, queue: new(queue)}
+	r.Record = &catalog.Queue{Attributes: catalog.Attributes{PushUrl: server.URL}}
 	for range 3 {
-		status, err := q.postTopic(t.Context(), record, http.Header{}, []byte("m"))
+		request, err := r.NewPost(t.Context(), http.Header{}, []byte("m"))
 		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, status)
+		response, err := r.Egress.Do(request)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, response.Status)
 	}
 	require.EqualValues(t, 1, connections.Load())
 }

@@ -37,25 +37,21 @@ type ApplicationError struct{ Reason string }
 // Error returns the reason.
 func (e *ApplicationError) Error() string { return e.Reason }
 
-// blame returns why a push has failed, as operators see it. m is nil if no message was sent. The path of the URL may be
-// a secret.
-func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) error {
-	if IsFrontendFault(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
-		return trouble
+// ServerOf returns how operators see the server of a URL, whose path may be a secret.
+func ServerOf(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return "its server"
 	}
-	reason := "its server"
-	if u, err := url.Parse(record.Attributes.PushUrl); err == nil {
-		reason = u.Scheme + "://" + u.Host
+	return u.Scheme + "://" + u.Host
+}
+
+// unreachable blames the server of a URL for the error of a connection, unless this frontend is at fault.
+func unreachable(address string, err error) error {
+	if err == nil || IsFrontendFault(err) {
+		return err
 	}
-	switch {
-	case m == nil:
-		reason += " cannot be reached: " + rpc.Reason(trouble)
-	case trouble == nil:
-		reason += " reports that message " + m.MessageID.String() + " has failed"
-	default:
-		reason += " did not accept message " + m.MessageID.String() + ": " + rpc.Reason(trouble)
-	}
-	return &ApplicationError{reason}
+	return &ApplicationError{ServerOf(address) + " cannot be reached: " + rpc.Reason(err)}
 }
 
 // retryDelay returns how long the queue itself holds a message back that has just failed.
@@ -77,12 +73,11 @@ func (q *queue) waits(cause error, next time.Duration) {
 	}
 }
 
-// follows notes the queue's present record. Another address or key, or a change of a subscription, may have ended the
-// cause for which messages wait.
-func (q *queue) follows(record *catalog.Queue) {
-	to := destination{url: record.Attributes.PushUrl, key: record.Attributes.PushKey}
-	if record.Attributes.PushFormat == catalog.PushTopic {
-		to.version = record.Version
+// follows notes the queue's present record. Another destination may have ended the cause for which messages wait.
+func (q *queue) follows(present route) {
+	to := destination{url: present.Record.Attributes.PushUrl, key: present.Record.Attributes.PushKey}
+	if present.plan.FollowsRecord {
+		to.version = present.Record.Version
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,7 +87,7 @@ func (q *queue) follows(record *catalog.Queue) {
 	}
 }
 
-// destination says where the messages of a queue go. version is a subscription's version.
+// destination says where the messages of a queue go. version is that of the record, if the plan follows it.
 type destination struct {
 	url, key string
 	version  uint64

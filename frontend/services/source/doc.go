@@ -9,5 +9,5 @@
 //
 // Read fetcher.go first, then client.go for the remote requests, store.go for the local queue, and errors.go for the
 // failures. FIFO queues also need marker.go, attempt.go and emptycheck.go. service.go has the functions that the
-// frontend and package push call.
+// frontend and package push call, and forward.go the sink for the opposite direction.
 package source

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/push"
 	"chasqui/node/rpc"
 )
 
@@ -51,9 +51,7 @@ func (s *Service) ownFault(what string, err error) error {
 
 // unreachable returns the error of a request without an answer. It has no URL and no address.
 func unreachable(err error) error {
-	if wrapped, ok := errors.AsType[*url.Error](err); ok {
-		err = wrapped.Err
-	}
+	err = push.WithoutURL(err)
 	return &redacted{"the source cannot be reached (will retry): " + rpc.Reason(err), err}
 }
 

@@ -4,22 +4,31 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http/httptrace"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
-// A queue can also give its messages to a queue elsewhere. Package push does that, and this file only speaks to the
-// other queue.
+// A queue can also forward its messages to a remote queue. This file has the sink for that.
 //
-// After a lost answer a message is sent again. A FIFO queue recognises that for five minutes, because the deduplication
-// ID is the ID and the position that the message has here. A standard queue stores it twice.
+// After a lost response a message is sent again. A FIFO queue recognises that for five minutes, because the
+// deduplication ID is the ID and the position that the message has here. A standard queue stores it twice.
+
+// Messages must come again within those five minutes: after a frontend has died, and after each request without a
+// response. dedupHoldMax bounds how long the loop holds them, and dedupWaitMax how long their queue hides them.
+const (
+	dedupHoldMax = 4 * time.Minute
+	dedupWaitMax = time.Minute
+)
 
 // sendBytesMax bounds the messages of one request, as Amazon SQS does. An answer to a receive can have ten times that.
 const sendBytesMax = 1 << 20
@@ -43,35 +52,92 @@ type value struct {
 // errGivesAway means that a message might come back, and go round endlessly.
 var errGivesAway = errors.New("the queue at ChasquiPushUrl forwards its messages to yet another queue")
 
-// forwarding turns what is wrong with a source into what is wrong with a queue that gets messages.
-var forwarding = strings.NewReplacer("the source", "the queue at ChasquiPushUrl", "ChasquiSourceUrl", "ChasquiPushUrl",
+// rewording turns what is wrong with a source into what is wrong with a queue that gets messages.
+var rewording = strings.NewReplacer("the source", "the queue at ChasquiPushUrl", "ChasquiSourceUrl", "ChasquiPushUrl",
 	"ChasquiSourceKey", "ChasquiPushKey", "ChasquiSourceRegion", "ChasquiPushRegion",
 	"sqs:ReceiveMessage, sqs:DeleteMessage and", "sqs:SendMessage and",
 	"kms:Decrypt", "kms:GenerateDataKey and kms:Decrypt")
 
-// Forward sends messages to the queue that the attributes name. Without messages it only asks whether that queue takes
-// any. There can be an error although it has taken some messages.
-func (f *Fetcher) Forward(ctx context.Context, a *catalog.Attributes, key Key, messages []protocol.ReceivedMessage) (
-	result push.Forwarded, err error) {
-	c, err := f.newClient(a.PushUrl, a.PushRegion, key)
-	if err == nil && len(messages) == 0 {
-		err = c.mayGet(ctx)
-	} else if err == nil {
-		result, err = c.forward(ctx, messages, a.FifoQueue)
+func reworded(err error) error {
+	if err == nil {
+		return nil
 	}
-	if err != nil {
-		err = errors.New(forwarding.Replace(err.Error()))
-	}
-	return result, err
+	return errors.New(rewording.Replace(err.Error()))
 }
 
-// mayGet returns an error if the queue must not get messages.
-func (c *client) mayGet(ctx context.Context) error {
+// Plan implements push.Sink.
+func (s *Service) Plan(record *catalog.Queue) push.Plan {
+	a := &record.Attributes
+	plan := push.Plan{
+		BatchSize: a.PushMessagesMax(), SharesDeletes: true, Reach: s.reach,
+		HoldMax: dedupHoldMax, NoRedrive: true, ReleasesOnPause: true,
+	}
+	mayBeFIFO := strings.HasSuffix(a.PushUrl, ".fifo") || catalog.IsRedactedURL(a.PushUrl) // which hides the name
+	if mayBeFIFO {
+		withTimeToDelete := max(dedupWaitMax, 2*push.Timeout(record))
+		plan.Visibility = min(time.Duration(a.VisibilityTimeout)*time.Second, withTimeToDelete)
+		plan.BackoffMax = dedupWaitMax
+	}
+	return plan
+}
+
+// reach returns an error if the remote queue must not get messages.
+func (s *Service) reach(ctx context.Context, r *push.Request) error {
+	c, _, err := s.remoteOf(ctx, r)
+	if err != nil {
+		return err
+	}
 	there, err := c.shown(ctx)
 	if there["ChasquiPushFormat"] == catalog.PushSQS && there["ChasquiPushUrl"] != "" {
 		return errGivesAway
 	}
-	return err
+	return reworded(err)
+}
+
+// Deliver implements push.Sink. The result can have an error although the remote queue has taken some messages.
+func (s *Service) Deliver(ctx context.Context, r *push.Request) push.Result {
+	ctx, cancel := context.WithTimeout(ctx, push.Timeout(r.Record))
+	defer cancel()
+	outcomes := slices.Repeat([]push.Outcome{{Status: push.Failed}}, len(r.Messages))
+	c, hold, err := s.remoteOf(ctx, r)
+	if err == nil {
+		hold, err = c.forward(ctx, r.Messages, r.Record.FIFO, outcomes)
+		err = reworded(err)
+	}
+
+	result := push.Result{Outcomes: outcomes, Server: push.ServerFailed, Err: err}
+	switch {
+	case slices.ContainsFunc(outcomes, func(o push.Outcome) bool { return o.Status == push.Done }):
+		result.Server = push.ServerOK
+	case hold:
+		result.Server = push.ServerOverloaded
+	case slices.ContainsFunc(outcomes, func(o push.Outcome) bool { return o.AtFault }):
+		result.Server = push.ServerRefused
+	}
+	for i := range outcomes {
+		if o := &outcomes[i]; o.Status != push.Done {
+			o.Hold, o.Cause = hold, err
+			o.Failure = "the remote queue did not accept it" // the error may quote the response
+		}
+	}
+	return result
+}
+
+// remoteOf returns the client for the remote queue of a request. After an error, hold says whether to hold messages.
+func (s *Service) remoteOf(ctx context.Context, r *push.Request) (c *client, hold bool, err error) {
+	address, err := r.URL(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	text, err := s.frontend.Keys().DecryptSetting(ctx, r.Record, "PushKey")
+	r.Duty.Record(push.Writing, s.frontend.Host.Clock.Now(), err)
+	if err != nil {
+		return nil, true, fmt.Errorf("the access key for the remote queue cannot be decrypted: %w", err)
+	}
+	key, _ := ParseKey(text) // it was checked when it was set
+	f := s.fetcherOf(metadata.QueueKey{Account: r.Record.Account, Name: r.Record.Name}, r.Egress)
+	c, err = f.newClient(address, r.Record.Attributes.PushRegion, key)
+	return c, false, reworded(err)
 }
 
 // shown returns the attributes of the queue. The right to ask is not needed, and there are none without it.
@@ -84,75 +150,93 @@ func (c *client) shown(ctx context.Context) (settings, error) {
 	return there, err
 }
 
-// forward sends messages of a FIFO queue here, or of another one, in as few requests as it can.
+// forward sends messages in as few requests as it can, and changes the outcomes of those that are done, in doubt or at
+// fault. hold says that some others are not at fault: the queue did not respond, is overloaded, or rejects all.
 //
-// Queues that do not need deduplication IDs refuse them. Besides FIFO queues, standard queues of chasqui need them that
-// deliver exactly once. So a standard queue is asked if a message has such an ID here, or when it has refused one.
-func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, fromFIFO bool) (result push.Forwarded,
-	trouble error) {
-	withIDs, known, ordered := c.isFIFO(), c.isFIFO(), c.isFIFO() || fromFIFO
-	ask := slices.ContainsFunc(left[0].SystemAttributes, func(p protocol.Pair) bool {
-		return p.Name == "MessageDeduplicationId"
-	})
+// Queues that do not need deduplication IDs reject them. Besides FIFO queues, standard queues of chasqui need them that
+// deliver exactly once. So a standard queue is asked if a message has such an ID here, or when it has rejected one.
+func (c *client) forward(ctx context.Context, messages []protocol.ReceivedMessage, fromFIFO bool,
+	outcomes []push.Outcome) (hold bool, trouble error) {
+	left := make([]unsent, len(messages))
+	for i := range messages {
+		left[i] = unsent{&messages[i], &outcomes[i]}
+	}
+	ordered := c.isFIFO() || fromFIFO
+	withIDs, known := c.isFIFO(), c.isFIFO()
+	ask := push.SystemAttribute(&messages[0], "MessageDeduplicationId") != ""
 	for most := batchMax; len(left) > 0; {
 		if ask && !known {
 			there, err := c.shown(ctx)
 			if err != nil {
-				result.Retry = true
-				return result, err
+				return true, err
 			}
 			withIDs, known = there.deliversOnce(), true
 		}
 		next, later := nextBatch(left, most, ordered)
-		batch := make([]outgoing, len(next))
-		for i := range next {
-			batch[i] = outgoingOf(&next[i], c.isFIFO())
-			if batch[i].ID = strconv.Itoa(i); withIDs {
-				batch[i].MessageDeduplicationID = deduplicationID(&next[i], fromFIFO)
-			}
-		}
-		var connected atomic.Bool
-		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-		refused, err := c.send(httptrace.WithClientTrace(ctx, trace), batch)
-		for i := range next {
-			if withIDs && connected.Load() && isInDoubt(batch[i].ID, refused, err) {
-				result.InDoubt = append(result.InDoubt, next[i].ReceiptHandle)
-			}
-		}
+		refused, err := c.sendNotingDoubts(ctx, next, withIDs, fromFIFO)
 		r, ok := errors.AsType[*refusal](err)
 		final := ok && r.final
 		switch {
-		case final && !known && (refused == nil || len(refused) == len(batch)):
+		case final && !known && (refused == nil || len(refused) == len(next)):
 			ask = true
 			continue
-		case final && refused == nil && len(batch) > 1: // one message is at fault, or all together are too large
+		case final && refused == nil && len(next) > 1: // one message is at fault, or all together are too large
 			most = 1
 			continue
 		case final && refused == nil:
-			refused = map[string]*refusal{batch[0].ID: r}
+			refused = map[string]*refusal{"0": r}
 		case refused == nil: // nothing is known of any
-			result.Retry = true
-			return result, err
+			return true, err
 		}
+
 		left, trouble = later, cmp.Or(err, trouble)
-		for i := range next {
-			why, handle := refused[batch[i].ID], next[i].ReceiptHandle
+		for i, m := range next {
+			why := refused[strconv.Itoa(i)]
 			switch {
 			case why == nil:
-				result.Accepted = append(result.Accepted, handle)
+				m.outcome.Status = push.Done
 				continue
 			case why.final:
-				why.message = next[i].MessageID.String()
-				result.Failed = append(result.Failed, handle)
+				why.message = m.MessageID.String()
+				m.outcome.AtFault = true
 			default:
-				result.Retry = true
+				hold = true
 			}
-			left = slices.DeleteFunc(left, func(m protocol.ReceivedMessage) bool {
-				return ordered && groupOf(&m) == groupOf(&next[i])
-			})
+			if ordered {
+				group := groupOf(m.ReceivedMessage)
+				left = slices.DeleteFunc(left, func(other unsent) bool { return groupOf(other.ReceivedMessage) == group })
+			}
 		}
 	}
-	return result, trouble
+	return hold, trouble
+}
+
+// unsent is a message that forward has still to send.
+type unsent struct {
+	*protocol.ReceivedMessage
+	outcome *push.Outcome
+}
+
+// sendNotingDoubts is send with indexes as IDs. It marks the messages that the queue may have, and would deduplicate.
+func (c *client) sendNotingDoubts(ctx context.Context, messages []unsent,
+	withIDs, fromFIFO bool) (refused map[string]*refusal, err error) {
+	batch := make([]outgoing, len(messages))
+	for i, m := range messages {
+		batch[i] = outgoingOf(m.ReceivedMessage, c.isFIFO())
+		batch[i].ID = strconv.Itoa(i)
+		if withIDs {
+			batch[i].MessageDeduplicationID = deduplicationID(m.ReceivedMessage, fromFIFO)
+		}
+	}
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	refused, err = c.send(httptrace.WithClientTrace(ctx, trace), batch)
+	for i, m := range messages {
+		if withIDs && connected.Load() && isInDoubt(batch[i].ID, refused, err) {
+			m.outcome.Status = push.InDoubt
+		}
+	}
+	return refused, err
 }
 
 // isInDoubt reports whether the results of send leave open if the queue has stored a message.
@@ -167,10 +251,10 @@ func isInDoubt(id string, refused map[string]*refusal, err error) bool {
 
 // nextBatch returns the messages of the next request, and the others. If they are ordered, it has one message of each
 // group, because the queue may take only some of them, and what follows in the group must then wait.
-func nextBatch(left []protocol.ReceivedMessage, most int, ordered bool) (next, later []protocol.ReceivedMessage) {
+func nextBatch(left []unsent, most int, ordered bool) (next, later []unsent) {
 	size, seen := 0, map[string]bool{}
 	for i := range left {
-		group, bytes := groupOf(&left[i]), len(left[i].Body)+protocol.AttributesSize(left[i].Attributes)
+		group, bytes := groupOf(left[i].ReceivedMessage), len(left[i].Body)+protocol.AttributesSize(left[i].Attributes)
 		if ordered && seen[group] || len(next) == most || len(next) > 0 && size+bytes > sendBytesMax {
 			later = append(later, left[i])
 		} else {
@@ -224,12 +308,7 @@ func (c *client) send(ctx context.Context, batch []outgoing) (refused map[string
 
 // groupOf returns the message group of a message. A message without one is a group by itself.
 func groupOf(m *protocol.ReceivedMessage) string {
-	for _, system := range m.SystemAttributes {
-		if system.Name == "MessageGroupId" {
-			return system.Value
-		}
-	}
-	return m.MessageID.String()
+	return cmp.Or(push.SystemAttribute(m, "MessageGroupId"), m.MessageID.String())
 }
 
 // outgoingOf returns a message as the queue elsewhere gets it.
@@ -243,14 +322,10 @@ func outgoingOf(m *protocol.ReceivedMessage, fifo bool) outgoing {
 			out.MessageAttributes[a.Name] = value{DataType: a.DataType, StringValue: string(a.Value)}
 		}
 	}
-	for _, system := range m.SystemAttributes {
-		switch system.Name {
-		case protocol.TraceAttribute:
-			out.MessageSystemAttributes = map[string]value{system.Name: {DataType: "String", StringValue: system.Value}}
-		case "MessageGroupId":
-			out.MessageGroupID = system.Value
-		}
+	if trace := push.SystemAttribute(m, protocol.TraceAttribute); trace != "" {
+		out.MessageSystemAttributes = map[string]value{protocol.TraceAttribute: {DataType: "String", StringValue: trace}}
 	}
+	out.MessageGroupID = push.SystemAttribute(m, "MessageGroupId")
 	if fifo {
 		out.MessageGroupID = groupOf(m)
 	}

@@ -2,13 +2,11 @@ package source
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync/atomic"
 
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/extension"
-	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -26,8 +24,8 @@ const (
 // listedMax is how many names one question to the catalog asks for.
 const listedMax = 1000
 
-// Service connects the queues of a frontend with queues elsewhere. It implements push.Remote. Its methods may be called
-// concurrently.
+// Service connects the queues of a frontend with queues elsewhere. It is the push.Sink for these. Its methods may be
+// called concurrently.
 type Service struct {
 	frontend *extension.Frontend
 	queues   extension.Queues
@@ -36,8 +34,6 @@ type Service struct {
 	fetched  atomic.Uint64
 	requests metrics.By[atomic.Uint64]
 }
-
-var _ push.Remote = (*Service)(nil)
 
 // New returns a Service. Unless connections to the outside are allowed, no queue can get a source.
 func New(f *extension.Frontend, allowed bool) *Service {
@@ -84,22 +80,9 @@ func parseKey(to *string, attribute, text string) error {
 	return nil
 }
 
-// Fetch implements push.Remote.
+// Fetch is push.Workers.Fetch.
 func (s *Service) Fetch(ctx context.Context, name metadata.QueueKey, through *push.Egress, duty *push.Duty) {
 	s.fetcherOf(name, through).Run(ctx, duty)
-}
-
-// Forward implements push.Remote.
-func (s *Service) Forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
-	through *push.Egress, duty *push.Duty) (push.Forwarded, error) {
-	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "PushKey")
-	duty.Record(push.Writing, s.frontend.Host.Clock.Now(), err)
-	if err != nil {
-		return push.Forwarded{Retry: true}, fmt.Errorf("the access key for the remote queue cannot be decrypted: %w", err)
-	}
-	key, _ := ParseKey(text) // it was checked when it was set
-	f := s.fetcherOf(metadata.QueueKey{Account: record.Account, Name: record.Name}, through)
-	return f.Forward(ctx, &record.Attributes, key, messages)
 }
 
 func (s *Service) fetcherOf(name metadata.QueueKey, through *push.Egress) *Fetcher {

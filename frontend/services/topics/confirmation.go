@@ -177,3 +177,64 @@ func (s *Service) sendLink(ctx context.Context, c *Caller, one *subscription) er
 	}
 	return nil
 }
+
+// requestConfirmation sends an endpoint what it needs to confirm a subscription, or to subscribe again.
+func (s *Service) requestConfirmation(ctx context.Context, sub *subscription) error {
+	kind := kindConfirm
+	if sub.settings[subscriptionUnsubscribed] != "" {
+		kind = kindUnsubscribe
+	}
+	if sub.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
+		m := &published{
+			id: protocol.RandomID(s.host.Random).String(), timestamp: sns.FormatTimestamp(s.host.Clock.Now()),
+			baseURL: sub.settings[subscriptionBaseURL], kind: kind, token: sub.token(),
+		}
+		return s.sendConfirmation(ctx, sub, m)
+	}
+	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
+		{Name: attrKind, DataType: "String", Value: []byte(kind)},
+		{Name: attrTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
+		{Name: attrBaseURL, DataType: "String", Value: []byte(sub.settings[subscriptionBaseURL])},
+		{Name: attrToken, DataType: "String", Value: []byte(sub.token())},
+	}}
+	record, err := s.records.Queue(ctx, sub.record.Account, sub.record.Name) // it may just have been changed
+	if err != nil {
+		return err
+	}
+	_, errs := s.queues.Append(ctx, record, "", []*protocol.OutgoingMessage{m})
+	return errs[0]
+}
+
+// sendConfirmation sends a queue of another account what it needs to confirm a subscription. After an error it must be
+// repeated.
+func (s *Service) sendConfirmation(ctx context.Context, sub *subscription, m *published) error {
+	envelope, err := s.confirmationEnvelope(ctx, sub, m)
+	if err != nil {
+		return err
+	}
+	asked := protocol.OutgoingMessage{ID: "0", Body: envelope.JSON(), DeduplicationID: protocol.Some(m.id)}
+	if strings.HasSuffix(sub.queue().Name, fifoSuffix) {
+		asked.GroupID = protocol.Some(m.id)
+	}
+	statuses, reason := s.deliver(ctx, sub.arn.OfTopic(), sub.queue(), guarantee{}, []protocol.OutgoingMessage{asked})
+	if statuses[0].IsRetried() {
+		return unavailableError(reason)
+	}
+	return nil
+}
+
+// unavailableError is a metadata.ErrUnavailable with the text of the underlying cause.
+type unavailableError string
+
+func (u unavailableError) Error() string { return string(u) }
+func (unavailableError) Unwrap() error   { return metadata.ErrUnavailable }
+
+// confirmationEnvelope returns the signed envelope for a request that requestConfirmation has enqueued.
+func (s *Service) confirmationEnvelope(ctx context.Context, sub *subscription, m *published) (sns.Envelope, error) {
+	envelope := sns.SubscriptionConfirmation(m.baseURL, sub.arn.OfTopic(), m.token)
+	if m.kind == kindUnsubscribe {
+		envelope = sns.UnsubscribeConfirmation(m.baseURL, sub.arn, m.token)
+	}
+	envelope.MessageId, envelope.Timestamp = m.id, m.timestamp
+	return envelope, s.sign(ctx, sub, &envelope, m.baseURL)
+}

@@ -56,7 +56,8 @@ func TestARawDeliveryIsNotSigned(t *testing.T) {
 		records, err := w.Subscriptions(t.Context(), testAccount, "orders")
 		require.NoError(t, err)
 		signing, got := topics.New(unsigned.ForServices(), topics.Config{}, w), ""
-		_, err = signing.Deliver(t.Context(), records[0], []protocol.ReceivedMessage{{Body: []byte("hello")}},
+		_, err = topics.DeliverQueued(signing, t.Context(), records[0],
+			[]protocol.ReceivedMessage{{Body: []byte("hello")}},
 			func(_ context.Context, header http.Header, body []byte) (int, error) {
 				got = header.Get("X-Amz-Sns-Message-Type") + " " + string(body)
 				return http.StatusOK, nil

@@ -35,11 +35,11 @@ func (s *Service) mayBeRestored(ctx context.Context, to queue.Target) bool {
 	return !errors.Is(err, metadata.ErrNoSuchQueue)
 }
 
-// subscriberPromise is promiseOf for the queue of a subscriber. If the subscription has a dead-letter queue, that gets
-// the messages for a deleted queue, as at AWS.
-func (s *Service) subscriberPromise(ctx context.Context, sub *subscription) promise {
+// subscriberGuarantee is guaranteeOf for the queue of a subscriber. If the subscription has a dead-letter queue, that
+// gets the messages for a deleted queue, as at AWS.
+func (s *Service) subscriberGuarantee(ctx context.Context, sub *subscription) guarantee {
 	includeDeleted := sub.settings[subscriptionDeadLetter] == ""
-	return s.promiseOf(ctx, sub.queue(), includeDeleted)
+	return s.guaranteeOf(ctx, sub.queue(), includeDeleted)
 }
 
 // authorizeDeleted returns an error unless the last policy of a deleted queue lets a topic send.

@@ -12,47 +12,34 @@ import (
 	"chasqui/frontend/extension"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
-// deliveryOutcome is the result of one attempt to deliver a message to a subscriber.
-type deliveryOutcome int
-
-const (
-	outcomeDelivered deliveryOutcome = iota // the subscriber has the message
-	outcomeFailed                           // the subscriber does not have the message, and a retry may succeed
-	outcomeUnknown                          // the subscriber may have the message, so a retry may duplicate it
-	outcomeRejected                         // the subscriber rejects the message permanently
-	outcomeThrottled                        // outcomeFailed because of a limit
-)
-
-// retryable reports whether the delivery must be retried.
-func (o deliveryOutcome) retryable() bool { return o != outcomeDelivered && o != outcomeRejected }
-
-// outcomeOf classifies the error of a send to a subscribed queue.
-func outcomeOf(fault *protocol.Fault) deliveryOutcome {
+// statusOf classifies the error of a send to a subscribed queue.
+func statusOf(fault *protocol.Fault) push.Status {
 	switch {
 	case fault.Outcome == protocol.OutcomeUnknown:
-		return outcomeUnknown
+		return push.InDoubt
 	case extension.IsPermanent(fault):
-		return outcomeRejected
+		return push.Rejected
 	case fault.Type == apierror.Throttled.Type:
-		return outcomeThrottled
+		return push.Throttled
 	}
-	return outcomeFailed
+	return push.Failed
 }
 
 // deliver stores messages of a topic in a queue, if the queue's policy lets the topic send. The queue's rules and
 // limits apply as for any send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
 // reason describes the last failure, and is "" if all messages were stored.
 func (s *Service) deliver(
-	ctx context.Context, source sns.ARN, to queue.Target, p promise, messages []protocol.OutgoingMessage,
-) (outcomes []deliveryOutcome, reason string) {
+	ctx context.Context, source sns.ARN, to queue.Target, g guarantee, messages []protocol.OutgoingMessage,
+) (statuses []push.Status, reason string) {
 	var failed []protocol.FailedEntry
 	var err error
-	record, send := p.deleted, s.sendToDeleted
+	record, send := g.deleted, s.sendToDeleted
 	if record != nil {
 		err = s.authorizeDeleted(source, record)
 	} else {
@@ -73,32 +60,32 @@ func (s *Service) deliver(
 			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: s.frontend.Rules.ErrorOf(err).Fault()})
 		}
 	}
-	outcomes = make([]deliveryOutcome, len(messages))
+	statuses = make([]push.Status, len(messages))
 	for i := range failed {
 		at, _ := strconv.Atoi(failed[i].ID)
-		outcomes[at], reason = outcomeOf(&failed[i].Fault), "queue "+to.Name+" responded: "+failed[i].Fault.Message
-		if !sent && outcomes[at] == outcomeUnknown { // only the lookup has timed out
-			outcomes[at] = outcomeFailed
+		statuses[at], reason = statusOf(&failed[i].Fault), "queue "+to.Name+" responded: "+failed[i].Fault.Message
+		if !sent && statuses[at] == push.InDoubt { // only the lookup has timed out
+			statuses[at] = push.Failed
 		}
 	}
 	missing := slices.ContainsFunc(failed, func(entry protocol.FailedEntry) bool {
 		return entry.Fault.Type == apierror.QueueDoesNotExist.Type
 	})
-	if missing && p.outlivesDeletion && s.mayBeRestored(ctx, to) {
-		// The queue was deleted after the promise was read. The next attempt sends to the deleted queue.
-		for i, outcome := range outcomes {
-			if outcome == outcomeRejected {
-				outcomes[i] = outcomeFailed
+	if missing && g.outlivesDeletion && s.mayBeRestored(ctx, to) {
+		// The queue was deleted after the guarantee was read. The next attempt sends to the deleted queue.
+		for i, status := range statuses {
+			if status == push.Rejected {
+				statuses[i] = push.Failed
 			}
 		}
 	}
-	if err != nil && !slices.Contains(outcomes, outcomeRejected) { // operators need the internal cause
+	if err != nil && !slices.Contains(statuses, push.Rejected) { // operators need the internal cause
 		reason = "queue " + to.Name + ": " + err.Error()
 	}
 	if err != nil && s.frontend.Rules.ErrorOf(err).Kind == apierror.QueueDoesNotExist {
 		reason += " If it was deleted, try chasqui queue restore."
 	}
-	return outcomes, reason
+	return statuses, reason
 }
 
 // authorizedQueue returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy

@@ -6,16 +6,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/services/push"
 )
 
 func TestTheOutcomeOfADeliveryDoesNotDependOnTheTextOfAnError(t *testing.T) {
-	for want, err := range map[deliveryOutcome]*apierror.Error{
-		outcomeUnknown:  apierror.ErrUnknownOutcome,
-		outcomeFailed:   apierror.ErrNotDone,
-		outcomeRejected: apierror.New(apierror.AccessDenied, "denied"),
+	for want, err := range map[push.Status]*apierror.Error{
+		push.InDoubt:  apierror.ErrUnknownOutcome,
+		push.Failed:   apierror.ErrNotDone,
+		push.Rejected: apierror.New(apierror.AccessDenied, "denied"),
 	} {
 		fault := err.Fault()
 		fault.Message = "reworded"
-		require.Equal(t, want, outcomeOf(&fault), err)
+		require.Equal(t, want, statusOf(&fault), err)
 	}
 }

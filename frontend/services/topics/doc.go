@@ -15,12 +15,14 @@
 //	publish.go            handles Publish and PublishBatch
 //	full.go               rejects a publish before any delivery if a subscription is full
 //	filters.go            matches messages with the filters of subscriptions
-//	feed.go               delivers messages to subscriptions, and retries later
+//	feed.go               sends messages to subscribed queues, or stores them in the internal queue of the subscription
+//	sink.go               delivers from that queue, as a sink of package push
+//	post.go               sends messages to HTTP servers
 //	deliver.go            stores them in the queue of a subscriber, if its policy allows that
 //	deleted.go            delivers to a deleted queue while it can be restored
 //	gone.go               skips the subscriptions whose queues are gone for good
-//	promise.go            limits retries to what the delivery guarantee of a subscriber's queue allows
-//	failed.go             keeps the messages that neither the subscriber nor a dead-letter queue takes
+//	guarantee.go          limits retries to what the delivery guarantee of a subscriber's queue allows
+//	failed.go             sends failed deliveries to the dead-letter queue, or keeps them
 //	expiry.go             gives messages up before they expire, or counts them
 //	redrive.go            delivers the messages that are redriven from a dead-letter queue
 //	archive.go            keeps the messages of a FIFO topic for its ArchivePolicy

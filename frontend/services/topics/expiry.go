@@ -16,6 +16,9 @@ import (
 	"chasqui/node/health"
 )
 
+// expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
+const expiryMarginSeconds = 60 * 60
+
 // expiresSoon reports whether the retention of a message ends soon. A message waits for one retention in the log of a
 // FIFO topic, and for one in the queue of its subscription. If it seems older, a clock is wrong, and one failed
 // attempt would lose a new message.
@@ -45,7 +48,7 @@ func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 
 // sentTime returns when a message was published, by the time of its queue. It is zero if the message does not say.
 func sentTime(m *protocol.ReceivedMessage) time.Time {
-	ms, err := strconv.ParseInt(systemAttribute(m, "SentTimestamp"), 10, 64)
+	ms, err := strconv.ParseInt(push.SystemAttribute(m, "SentTimestamp"), 10, 64)
 	if err != nil {
 		return time.Time{}
 	}
@@ -60,44 +63,45 @@ func (s *Service) queueTime(m *protocol.ReceivedMessage) time.Time {
 
 // firstReceive returns when a message was first received, by the time of its queue.
 func firstReceive(m *protocol.ReceivedMessage) time.Time {
-	ms, _ := strconv.ParseInt(systemAttribute(m, "ApproximateFirstReceiveTimestamp"), 10, 64) // every message has it
+	ms, _ := strconv.ParseInt(push.SystemAttribute(m, "ApproximateFirstReceiveTimestamp"), 10, 64) // every message has it
 	return time.UnixMilli(ms)
 }
 
-// Overdue implements push.Topics. A message that is older than the retention is from a backup, and its retention has
+// Overdue implements push.Shedder. A message that is older than the retention is from a backup, and its retention has
 // begun again.
 func (s *Service) Overdue(m *protocol.ReceivedMessage) bool {
 	return s.expiresSoon(m) && s.ageOf(m) <= (retentionSeconds+feedVisibility)*time.Second
 }
 
-// GiveUp implements push.Topics.
+// GiveUp implements push.Shedder. The messages go to the dead-letter queue, or are kept as failed deliveries.
 func (s *Service) GiveUp(
 	ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
-) ([]push.Disposition, error) {
+) ([]push.Outcome, error) {
 	sub, err := s.subscriptionOf(record)
 	if err != nil {
 		return nil, err
 	}
-	fates := make([]push.Disposition, len(messages))
+	outcomes := make([]push.Outcome, len(messages))
 	var batch []*published
 	var indexes []int
 	for i := range messages {
-		if m, err := sub.decode(&messages[i]); err != nil {
-			fates[i] = s.retryLater(&messages[i], err)
+		m, err := sub.decode(&messages[i])
+		if err != nil {
+			outcomes[i] = s.retryLater(&messages[i], err)
 		} else if m.kind == "" && !sub.isPending() {
 			batch, indexes = append(batch, m), append(indexes, i)
 		}
 	}
 	reason := redactEndpoint(sub.settings[subscriptionEndpoint]) +
 		" is too slow or too throttled to get its messages before they expire"
-	for i, fate := range s.deadLetters(ctx, sub, batch, reason) {
-		fates[indexes[i]] = fate
+	for i, outcome := range s.deadLetters(ctx, sub, batch, reason) {
+		outcomes[indexes[i]] = outcome
 	}
-	return fates, nil
+	return outcomes, nil
 }
 
-// ReportExpired implements push.Topics. Messages expire if no frontend can give them up in time, for example because
-// they cannot be decrypted, or the dead-letter queue is unavailable.
+// ReportExpired implements push.Subscriptions. Messages expire if no frontend can give them up in time, for example
+// because they cannot be decrypted, or the dead-letter queue is unavailable.
 func (s *Service) ReportExpired(ctx context.Context) error {
 	found, err := s.frontend.Partitions.AllQueues(ctx, s.records.Slots(),
 		partitions.Selection{Prefix: catalog.SubscriptionRecord("", "")})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +17,6 @@ import (
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
-	"chasqui/metadata/catalog"
-	"chasqui/node/rpc"
 )
 
 // Each subscription has an internal queue for messages that are not delivered yet. A message there keeps its body and
@@ -82,7 +79,7 @@ func (sub *subscription) decode(received *protocol.ReceivedMessage) (m *publishe
 	m = &published{
 		content: &sns.Content{Message: received.Body},
 		id:      received.MessageID.String(),
-		trace:   systemAttribute(received, protocol.TraceAttribute),
+		trace:   push.SystemAttribute(received, protocol.TraceAttribute),
 	}
 	kept := map[string]string{}
 	var attributes []protocol.MessageAttribute
@@ -106,20 +103,12 @@ func (sub *subscription) decode(received *protocol.ReceivedMessage) (m *publishe
 		return nil, err
 	}
 	m.Attributes, m.storedID = attributes, received.MessageID
-	m.GroupID = systemAttribute(received, "MessageGroupId")
-	m.DeduplicationID = systemAttribute(received, "MessageDeduplicationId")
-	m.sequence = systemAttribute(received, "SequenceNumber")
+	m.GroupID = push.SystemAttribute(received, "MessageGroupId")
+	m.DeduplicationID = push.SystemAttribute(received, "MessageDeduplicationId")
+	m.sequence = push.SystemAttribute(received, "SequenceNumber")
 	m.kind, m.token = kept[attrKind], kept[attrToken]
 	m.scoped, m.received = kept[attrScoped] != "", received
 	return m, nil
-}
-
-func systemAttribute(m *protocol.ReceivedMessage, name string) string {
-	i := slices.IndexFunc(m.SystemAttributes, func(p protocol.Pair) bool { return p.Name == name })
-	if i < 0 {
-		return ""
-	}
-	return m.SystemAttributes[i].Value
 }
 
 // directSendTimeout is how long Publish waits for a subscriber's queue. Then the message goes to the internal queue of
@@ -135,22 +124,22 @@ func (s *Service) sendOrEnqueue(
 	quick, cancel := context.WithTimeout(ctx, directSendTimeout)
 	defer cancel()
 	isQueue := sub.settings[subscriptionProtocol] == protocolSQS
-	var p promise
+	var g guarantee
 	if isQueue {
-		p = s.subscriberPromise(quick, sub)
+		g = s.subscriberGuarantee(quick, sub)
 	}
-	isGone := p.missing && sub.dropsIfGone != (metadata.QueueKey{})
+	isGone := g.missing && sub.dropsIfGone != (metadata.QueueKey{})
 	if isGone {
 		t.audience.outdated.Store(true)
 	}
-	if isQueue && p.allowsDirectSend() {
+	if isQueue && g.allowsDirectSend() {
 		left = nil
-		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), p, messages)
-		for i, outcome := range outcomes {
+		statuses, reason := s.sendToQueue(quick, sub, sub.queue(), g, messages)
+		for i, status := range statuses {
 			switch {
-			case outcome == outcomeDelivered:
+			case status == push.Done:
 				s.count(sub, backend.Deliveries{Delivered: 1})
-			case outcome == outcomeRejected && isGone:
+			case status == push.Rejected && isGone:
 				s.countFailed(sub, 1, "", reason)
 			default: // a rejected message too, because only the internal queue can keep it
 				left = append(left, messages[i])
@@ -186,90 +175,79 @@ func (s *Service) enqueue(
 
 // sendToQueue sends messages to the subscriber's queue or to the dead-letter queue. reason describes the last failure.
 func (s *Service) sendToQueue(
-	ctx context.Context, sub *subscription, to queue.Target, p promise, messages []*published,
-) (outcomes []deliveryOutcome, reason string) {
-	outcomes = make([]deliveryOutcome, len(messages))
-	var entries []protocol.OutgoingMessage
-	size := 0
-	flush := func(through int) {
-		given, why := s.deliver(ctx, sub.arn.OfTopic(), to, p, entries)
-		if p.deleted != nil && slices.Contains(given, outcomeDelivered) {
-			s.noteDeleted(sub, p.deleted)
+	ctx context.Context, sub *subscription, to queue.Target, g guarantee, messages []*published,
+) (statuses []push.Status, reason string) {
+	statuses = make([]push.Status, 0, len(messages))
+	var entries []protocol.OutgoingMessage // for the messages that follow those with a status
+	size, anyRetried := 0, false
+	flush := func() {
+		if len(entries) == 0 {
+			return
 		}
-		for i, outcome := range given {
-			index := through - len(entries) + i
-			outcomes[index] = outcome
-			if outcome == outcomeDelivered || outcome == outcomeUnknown {
-				messages[index].maybeDelivered.Store(true)
+		given, why := s.deliver(ctx, sub.arn.OfTopic(), to, g, entries)
+		if g.deleted != nil && slices.Contains(given, push.Done) {
+			s.noteDeleted(sub, g.deleted)
+		}
+		for _, status := range given {
+			if status == push.Done || status == push.InDoubt {
+				messages[len(statuses)].maybeDelivered.Store(true)
 			}
+			statuses = append(statuses, status)
+			anyRetried = anyRetried || status.IsRetried()
 		}
 		reason = cmp.Or(why, reason)
 		entries, size = nil, 0
 	}
-	fifo := strings.HasSuffix(to.Name, fifoSuffix)
-	for i, m := range messages {
+	for _, m := range messages {
 		entry, err := s.queueMessage(ctx, sub, to, m)
 		if err != nil {
 			s.host.Log.Warn("cannot sign a topic message", "subscription", sub.arn.String(), "error", err)
-			if len(entries) > 0 {
-				flush(i)
-			}
-			outcomes[i], reason = outcomeFailed, err.Error()
+			flush()
+			statuses = append(statuses, push.Failed)
+			reason, anyRetried = err.Error(), true
 			continue
 		}
 		bytes := len(entry.Body) + protocol.AttributesSize(entry.Attributes)
-		if len(entries) > 0 && size+bytes > queueBytesMax {
-			flush(i)
+		if size+bytes > queueBytesMax {
+			flush()
 		}
-		size += bytes
-		if fifo && slices.ContainsFunc(outcomes[:i], deliveryOutcome.retryable) { // keeps the order of the group
-			outcomes[i] = outcomeFailed
+		if anyRetried && strings.HasSuffix(to.Name, fifoSuffix) { // keeps the order of the group
+			statuses = append(statuses, push.Failed)
 			continue
 		}
 		entry.ID, entry.Sender = strconv.Itoa(len(entries)), senderOf(sub, to)
-		entry.Failure = p.failure
+		entry.Failure = g.failure
 		entries = append(entries, entry)
+		size += bytes
 	}
-	if len(entries) > 0 {
-		flush(len(messages))
-	}
-	return outcomes, reason
+	flush()
+	return statuses, reason
 }
 
 // queueMessage converts a published message to the message that a queue receives: raw, or in an envelope.
 func (s *Service) queueMessage(
 	ctx context.Context, sub *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
+	fifo, isDeadLetter := strings.HasSuffix(to.Name, fifoSuffix), to != sub.queue()
 	// The ID begins with a prefix derived from the original's, so that backups recognize the forwarded message.
 	idPrefix := queue.ForwardedIDPrefix(sub.record.Name, m.storedID)
-	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: idPrefix[:]}
-	fifo := strings.HasSuffix(to.Name, fifoSuffix)
-	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
-		entry.GroupID = protocol.Some(m.GroupID)
+	entry := protocol.OutgoingMessage{
+		IDPrefix:        idPrefix[:],
+		DeduplicationID: protocol.Some(m.deduplicationID(fifo, isDeadLetter)),
+		DedupScope:      m.dedupScope(sub, fifo, isDeadLetter),
 	}
-	if m.redriven && to != sub.queue() { // the dead-letter queue may remember m.id from the last failure
-		entry.DeduplicationID = protocol.Some(m.storedID.String())
-	}
-	if fifo { // perhaps the dead-letter queue of a standard topic, which gives no IDs
+	switch {
+	case fifo: // perhaps the dead-letter queue of a standard topic, whose messages need no group
 		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
-		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
-	}
-	if fifo && m.redriven { // a returned message has a new sequence number, which may equal its old one by chance
-		entry.DedupScope = m.storedID.String()
-	}
-	// Sequence numbers recur in other topics, and subscriptions that share a dead-letter queue each need their copy.
-	if m.scoped && (fifo || to != sub.queue()) {
-		entry.DedupScope = sub.arn.Subscription + m.storedID.String()
-	}
-	if m.copySeq != 0 {
-		entry.DedupScope = sub.arn.Subscription + m.storedID.String() + strconv.FormatUint(m.copySeq, 10)
+	case m.GroupID != "" && m.sequence == "": // a standard queue gets no group from a FIFO topic
+		entry.GroupID = protocol.Some(m.GroupID)
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
 	if sub.isRaw() {
 		// A topic must not create a schedule (a recurring message), and the queue would reject the message permanently.
 		entry.Body, entry.Attributes = m.Text(protocolSQS), protocol.WithoutSchedule(m.Attributes)
 		valid := protocol.ValidText(entry.Body) && protocol.CheckAttributes(entry.Attributes) == nil
-		if valid || sub.queue() == to {
+		if valid || !isDeadLetter {
 			return entry, nil
 		}
 		entry.Attributes = nil // no queue takes it like this, so the dead-letter queue gets the envelope
@@ -279,13 +257,41 @@ func (s *Service) queueMessage(
 	return entry, err
 }
 
+// deduplicationID returns the ID by which a queue recognises a retry of the message.
+func (m *published) deduplicationID(toFIFO, isDeadLetter bool) string {
+	switch {
+	case toFIFO: // perhaps the dead-letter queue of a standard topic, which gives no IDs
+		return cmp.Or(m.DeduplicationID, m.id)
+	case m.redriven && isDeadLetter: // the dead-letter queue may remember m.id from the last failure
+		return m.storedID.String()
+	}
+	return m.id
+}
+
+// dedupScope returns what tells the message from others that have the same deduplication ID.
+func (m *published) dedupScope(sub *subscription, toFIFO, isDeadLetter bool) string {
+	switch {
+	case m.copySeq != 0: // each replay makes a new copy
+		return sub.arn.Subscription + m.storedID.String() + strconv.FormatUint(m.copySeq, 10)
+	case m.scoped && (toFIFO || isDeadLetter):
+		// Sequence numbers recur in other topics, and subscriptions that share a dead-letter queue each need their copy.
+		return sub.arn.Subscription + m.storedID.String()
+	case toFIFO && m.redriven: // a returned message has a new sequence number, which may equal its old one by chance
+		return m.storedID.String()
+	case toFIFO:
+		return m.sequence
+	}
+	return ""
+}
+
 // envelope returns the JSON object that a subscriber gets. All subscriptions of queues have the same signature.
 func (s *Service) envelope(ctx context.Context, sub *subscription, m *published) (sns.Envelope, error) {
 	m.once.Do(func() {
 		m.signed = m.Notification(sub.settings[subscriptionProtocol])
 		delete(m.signed.MessageAttributes, protocol.ScheduleAttribute) // a message that was stored has lost it too
 		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, sub.arn.OfTopic().String(), m.timestamp
-		if m.signed.SequenceNumber = m.sequence; m.sequence == "" {
+		m.signed.SequenceNumber = m.sequence
+		if m.sequence == "" {
 			m.err = s.sign(ctx, sub, &m.signed, m.baseURL)
 		}
 	})
@@ -295,300 +301,4 @@ func (s *Service) envelope(ctx context.Context, sub *subscription, m *published)
 		envelope.Replayed = isTrue
 	}
 	return envelope, m.err
-}
-
-// requestConfirmation sends an endpoint what it needs to confirm a subscription, or to subscribe again.
-func (s *Service) requestConfirmation(ctx context.Context, sub *subscription) error {
-	kind := kindConfirm
-	if sub.settings[subscriptionUnsubscribed] != "" {
-		kind = kindUnsubscribe
-	}
-	if sub.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
-		m := &published{
-			id: protocol.RandomID(s.host.Random).String(), timestamp: sns.FormatTimestamp(s.host.Clock.Now()),
-			baseURL: sub.settings[subscriptionBaseURL], kind: kind, token: sub.token(),
-		}
-		return s.sendConfirmation(ctx, sub, m)
-	}
-	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
-		{Name: attrKind, DataType: "String", Value: []byte(kind)},
-		{Name: attrTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
-		{Name: attrBaseURL, DataType: "String", Value: []byte(sub.settings[subscriptionBaseURL])},
-		{Name: attrToken, DataType: "String", Value: []byte(sub.token())},
-	}}
-	record, err := s.records.Queue(ctx, sub.record.Account, sub.record.Name) // it may just have been changed
-	if err != nil {
-		return err
-	}
-	_, errs := s.queues.Append(ctx, record, "", []*protocol.OutgoingMessage{m})
-	return errs[0]
-}
-
-// sendConfirmation sends a queue of another account what it needs to confirm a subscription. After an error it must be
-// repeated.
-func (s *Service) sendConfirmation(ctx context.Context, sub *subscription, m *published) error {
-	envelope, err := s.confirmationEnvelope(ctx, sub, m)
-	if err != nil {
-		return err
-	}
-	asked := protocol.OutgoingMessage{ID: "0", Body: envelope.JSON(), DeduplicationID: protocol.Some(m.id)}
-	if strings.HasSuffix(sub.queue().Name, fifoSuffix) {
-		asked.GroupID = protocol.Some(m.id)
-	}
-	outcomes, reason := s.deliver(ctx, sub.arn.OfTopic(), sub.queue(), promise{}, []protocol.OutgoingMessage{asked})
-	if outcomes[0].retryable() {
-		return unavailableError(reason)
-	}
-	return nil
-}
-
-// unavailableError is a metadata.ErrUnavailable with the text of the underlying cause.
-type unavailableError string
-
-func (u unavailableError) Error() string { return string(u) }
-func (unavailableError) Unwrap() error   { return metadata.ErrUnavailable }
-
-// confirmationEnvelope returns the signed envelope for a request that requestConfirmation has enqueued.
-func (s *Service) confirmationEnvelope(ctx context.Context, sub *subscription, m *published) (sns.Envelope, error) {
-	envelope := sns.SubscriptionConfirmation(m.baseURL, sub.arn.OfTopic(), m.token)
-	if m.kind == kindUnsubscribe {
-		envelope = sns.UnsubscribeConfirmation(m.baseURL, sub.arn, m.token)
-	}
-	envelope.MessageId, envelope.Timestamp = m.id, m.timestamp
-	return envelope, s.sign(ctx, sub, &envelope, m.baseURL)
-}
-
-// Deliver implements push.Topics. It delivers messages from the internal queue of a subscription, and returns for each
-// whether to delete or to retry it. post sends one HTTP request and returns the response status.
-func (s *Service) Deliver(
-	ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, post push.Post,
-) ([]push.Disposition, error) {
-	sub, err := s.subscriptionOf(record)
-	if err != nil {
-		return nil, err
-	}
-	if len(messages) > 0 && confirmationExpired(record, sub.settings, s.queueTime(&messages[0])) {
-		return nil, s.deleteRecord(ctx, record.Account, record.Name)
-	}
-	outcomes := make([]push.Disposition, len(messages))
-	var batch []*published
-	var indexes []int
-	unreadable := map[string]push.Disposition{} // by the message groups that wait behind such a message
-	for i := range messages {
-		m, err := sub.decode(&messages[i])
-		wanted := false
-		if err == nil {
-			wanted, err = s.applyReplay(sub, m)
-		}
-		group := systemAttribute(&messages[i], "MessageGroupId")
-		switch before, waits := unreadable[group]; {
-		case waits && record.FIFO:
-			outcomes[i] = before
-		case err != nil:
-			outcomes[i] = s.retryLater(&messages[i], err)
-			unreadable[group] = outcomes[i]
-		case m.wasKept() && sub.isPending():
-			outcomes[i] = s.keepFailed(ctx, sub, "the subscription is not confirmed")
-		case m.kind == "" && sub.isPending():
-		case !wanted, m.kind == "" && record.FIFO && !m.hasReturned() && !sub.matches(m): // FIFO topics filter on delivery
-			s.count(sub, backend.Deliveries{Filtered: 1})
-		case m.kind == "" && sub.settings[subscriptionProtocol] == protocolSQS:
-			batch, indexes = append(batch, m), append(indexes, i)
-		default:
-			outcomes[i] = s.post(ctx, sub, m, &messages[i], post)
-		}
-	}
-	for i, fate := range s.feedQueue(ctx, sub, batch) {
-		outcomes[indexes[i]] = fate
-	}
-	return outcomes, nil
-}
-
-// retryLater returns the result for a message that waits because chasqui or a key service failed. The wait is capped at
-// a quarter of the message's age or a second, whichever is longer, so that a short failure causes a short delay.
-func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disposition {
-	return push.Disposition{RetryAfter: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
-}
-
-// expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
-const expiryMarginSeconds = 60 * 60
-
-// deadLetter sends a message to the dead-letter queue of a subscription. If none takes it, the subscription keeps it
-// (failed.go). reason says why delivery failed.
-func (s *Service) deadLetter(ctx context.Context, sub *subscription, m *published, reason string) push.Disposition {
-	return s.deadLetters(ctx, sub, []*published{m}, reason)[0]
-}
-
-// deadLetters is deadLetter for several messages.
-func (s *Service) deadLetters(
-	ctx context.Context, sub *subscription, messages []*published, reason string,
-) []push.Disposition {
-	if err := s.noteReplayFailed(ctx, sub, messages); err != nil {
-		return sameFate(messages, push.Disposition{RetryAfter: deadLetterRetry, Cause: err})
-	}
-	fates := make([]push.Disposition, len(messages))
-	target := sub.deadLetterQueue()
-	if target.Name == "" {
-		for i := range fates {
-			fates[i] = s.keepFailed(ctx, sub, reason)
-		}
-		return fates
-	}
-	includeDeleted := !s.keepsFailed() // a deleted queue keeps them only while it can be restored
-	p := s.promiseOf(ctx, target, includeDeleted)
-	p.failure = withoutQuote(reason)
-	if p.atMostOnce {
-		// Such a dead letter is deleted before it is sent, and can then no longer be kept.
-		refusal := s.refusalOfPolicy(ctx, sub, target)
-		for i, m := range messages {
-			if refusal != "" {
-				fates[i] = s.keepFailed(ctx, sub, reason+"; dead-letter "+refusal)
-				continue
-			}
-			fates[i].DeadLetter = &onceLetter{Service: s, sub: sub, m: m, to: target, promise: p, reason: reason,
-				expires: s.host.Clock.Now().Add(retentionSeconds * time.Second)}
-		}
-		return fates
-	}
-	outcomes, refusal := s.sendIfKnown(ctx, sub, target, p, messages)
-	for i, outcome := range outcomes {
-		switch {
-		case outcome == outcomeRejected:
-			fates[i] = s.keepFailed(ctx, sub, reason+"; dead-letter "+refusal)
-		case outcome.retryable():
-			fates[i] = push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
-			fates[i].Throttled = outcome == outcomeThrottled
-		default:
-			s.countFailed(sub, 1, target.Name, reason)
-		}
-	}
-	return fates
-}
-
-// unconfirmedReportTime is how long operators see that a server has rejected the confirmation request. The pending
-// subscription stays for two days, and cannot be deleted.
-const unconfirmedReportTime = time.Hour
-
-// deadLetterRetry is the retry delay after a dead-letter queue was unavailable.
-const deadLetterRetry = 10 * time.Second
-
-// deliveryPolicyOf returns the effective delivery policy of a subscription. It uses the cached topic if possible,
-// because a failed lookup would use up a delivery attempt.
-func (s *Service) deliveryPolicyOf(ctx context.Context, sub *subscription) (*sns.DeliveryPolicy, error) {
-	set, err := s.cachedSettings(ctx, sub)
-	if err != nil {
-		return nil, err
-	}
-	return sub.deliveryPolicy(&topic{settings: set})
-}
-
-// DeliveryRate returns how many messages a second the delivery policy of a subscription lets an HTTP server get, 0 for
-// any number.
-func (s *Service) DeliveryRate(ctx context.Context, record *catalog.Queue) (int, error) {
-	if !catalog.IsHTTPSubscription(record.Name) {
-		return 0, nil
-	}
-	sub, err := s.subscriptionOf(record)
-	if err != nil {
-		return 0, err
-	}
-	delivery, err := s.deliveryPolicyOf(ctx, sub)
-	if err != nil || delivery.ThrottlePolicy == nil {
-		return 0, err
-	}
-	return delivery.ThrottlePolicy.MaxReceivesPerSecond, nil
-}
-
-// post sends a message to an HTTP server, or a confirmation to any endpoint.
-func (s *Service) post(
-	ctx context.Context, sub *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
-) push.Disposition {
-	if sub.settings[subscriptionProtocol] == protocolSQS {
-		if err := s.sendConfirmation(ctx, sub, m); err != nil {
-			return s.retryLater(received, err)
-		}
-		return push.Disposition{}
-	}
-	unsent := func(cause error) push.Disposition {
-		if m.kind == "" && s.expiresSoon(received) {
-			return s.deadLetter(ctx, sub, m, cause.Error())
-		}
-		outcome := s.retryLater(received, cause)
-		outcome.NotAnAttempt = true // no request was sent, so the retry policy does not count it
-		return outcome
-	}
-	delivery, err := s.deliveryPolicyOf(ctx, sub)
-	if err != nil {
-		return unsent(err)
-	}
-	var envelope sns.Envelope
-	switch {
-	case m.kind != "":
-		envelope, err = s.confirmationEnvelope(ctx, sub, m)
-	case sub.isRaw(): // only the headers need the envelope, so it has no content and no signature
-		envelope.Type = "Notification"
-	default:
-		envelope, err = s.envelope(ctx, sub, m)
-	}
-	if err != nil {
-		return unsent(err)
-	}
-	header := http.Header{
-		"User-Agent": {"Amazon Simple Notification Service Agent"}, "Content-Type": {"text/plain; charset=UTF-8"},
-		"Accept-Encoding": {"gzip,deflate"}, "Connection": {"Keep-Alive"},
-		"X-Amz-Sns-Message-Type": {envelope.Type}, "X-Amz-Sns-Message-Id": {m.id},
-		"X-Amz-Sns-Topic-Arn": {sub.arn.OfTopic().String()},
-	}
-	authorization, err := s.authorization(ctx, sub)
-	if err != nil {
-		return unsent(err)
-	}
-	if authorization != "" {
-		header.Set("Authorization", authorization)
-	}
-	body := envelope.JSON()
-	if m.kind != kindConfirm {
-		header.Set("X-Amz-Sns-Subscription-Arn", sub.arn.String())
-	}
-	if m.kind == "" {
-		header.Set("Content-Type", delivery.RequestPolicy.HeaderContentType)
-		if sub.isRaw() {
-			header.Set("X-Amz-Sns-Rawdelivery", isTrue)
-			body = m.Text(sub.settings[subscriptionProtocol])
-		}
-	}
-	status, err := send(ctx, header, body)
-	if err == nil && status >= 200 && status < 300 {
-		if m.kind == "" {
-			s.count(sub, backend.Deliveries{Delivered: 1})
-		}
-		return push.Disposition{}
-	}
-	reason := redactEndpoint(sub.settings[subscriptionEndpoint]) + " responded with " + strconv.Itoa(status)
-	if err != nil {
-		reason = redactEndpoint(sub.settings[subscriptionEndpoint]) + " cannot be reached: " + rpc.Reason(err)
-	}
-	what := "message " + m.id
-	if m.kind != "" {
-		what = "the confirmation request"
-	}
-	// An ApplicationError blames the subscriber's server. A frontend fault is a shutdown, a lack of resources, or an
-	// address to which the operator forbids connections.
-	cause := &push.ApplicationError{Reason: what + " was not delivered: " + reason}
-	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
-	wait, again := delivery.HealthyRetryPolicy.Wait(push.ReceiveCount(received))
-	switch {
-	case m.kind == "" && push.IsFrontendFault(err):
-		return unsent(err)
-	case m.kind == kindConfirm && push.IsFrontendFault(err): // until the address is allowed, or the subscription ends
-		return s.retryLater(received, errors.New(cause.Reason))
-	case again && !refused && !s.Overdue(received):
-		return push.Disposition{RetryAfter: max(wait, time.Millisecond), Cause: cause}
-	case m.kind == kindConfirm && sub.isPending():
-		cause.Reason += ". Subscribe again to resend the request"
-		return push.Disposition{Cause: cause, ReportFor: unconfirmedReportTime}
-	case m.kind != "":
-		return push.Disposition{}
-	}
-	return s.failOrRetry(ctx, sub, m, reason)
 }

@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 )
@@ -177,7 +178,7 @@ func (one *subscription) decodeRedriven(received *protocol.ReceivedMessage) *pub
 		content: &sns.Content{Message: received.Body}, Message: &sns.Message{Attributes: received.Attributes},
 		id: received.MessageID.String(), baseURL: one.settings[subscriptionBaseURL], redriven: true,
 	}
-	sentMs := wholeNumber(systemAttribute(received, "SentTimestamp"))
+	sentMs := wholeNumber(push.SystemAttribute(received, "SentTimestamp"))
 	m.timestamp = sns.FormatTimestamp(time.UnixMilli(int64(sentMs)))
 	var envelope sns.Envelope
 	if json.Unmarshal(received.Body, &envelope) != nil || envelope.Type != "Notification" ||

@@ -116,7 +116,7 @@ func (s *Service) endpointFor(ctx context.Context, c *Caller, sub *subscription)
 	return endpoint, err
 }
 
-// SealSecrets implements push.Topics.
+// SealSecrets implements push.Subscriptions.
 func (s *Service) SealSecrets(ctx context.Context, record *catalog.Queue) error {
 	if !catalog.IsHTTPSubscription(record.Name) {
 		return nil

@@ -35,6 +35,7 @@ import (
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/rpc"
@@ -685,9 +686,10 @@ func TestAPasswordIsForTheServerOnly(t *testing.T) {
 			require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("anna:new")), header.Get("Authorization"))
 			return http.StatusOK, nil
 		}
-		fates, err := c.Installed.Topics.Deliver(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
+		outcomes, err := topics.DeliverQueued(c.Installed.Topics, t.Context(), subscriptions[0],
+			[]protocol.ReceivedMessage{asked}, post)
 		require.NoError(t, err)
-		require.Equal(t, []push.Disposition{{}}, fates)
+		require.Equal(t, []push.Outcome{{Status: push.Done}}, outcomes)
 	})
 }
 

@@ -26,8 +26,8 @@ const (
 	recognisedFor = queue.DedupMs*time.Millisecond - time.Minute
 )
 
-// promise is what a queue promises about repeats. err says why that is not known.
-type promise struct {
+// guarantee is what a queue guarantees about repeats. err says why that is not known.
+type guarantee struct {
 	// failure is set for dead letters, and says why their delivery has failed.
 	failure                  string
 	atMostOnce, deduplicates bool
@@ -40,7 +40,7 @@ type promise struct {
 	deleted *catalog.Queue
 }
 
-func (s *Service) promiseOf(ctx context.Context, to queue.Target, includeDeleted bool) promise {
+func (s *Service) guaranteeOf(ctx context.Context, to queue.Target, includeDeleted bool) guarantee {
 	record, err := s.records.Queue(ctx, to.Account, to.Name)
 	var deleted *catalog.Queue
 	if includeDeleted && errors.Is(err, metadata.ErrNoSuchQueue) {
@@ -49,11 +49,11 @@ func (s *Service) promiseOf(ctx context.Context, to queue.Target, includeDeleted
 	}
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
-		return promise{missing: true}
+		return guarantee{missing: true}
 	case err != nil:
-		return promise{err: err}
+		return guarantee{err: err}
 	}
-	return promise{
+	return guarantee{
 		atMostOnce:       record.Attributes.Delivery == catalog.DeliverAtMostOnce,
 		deduplicates:     record.FIFO || record.Attributes.Delivery == catalog.DeliverExactlyOnce,
 		outlivesDeletion: includeDeleted && deleted == nil,
@@ -62,83 +62,92 @@ func (s *Service) promiseOf(ctx context.Context, to queue.Target, includeDeleted
 }
 
 // allowsDirectSend reports whether Publish may try a send that is repeated if it takes too long.
-func (p promise) allowsDirectSend() bool { return p.err == nil && !p.atMostOnce }
+func (g guarantee) allowsDirectSend() bool { return g.err == nil && !g.atMostOnce }
 
 // forbidsRepeats reports whether a send with an unknown outcome is the last one.
-func (p promise) forbidsRepeats() bool { return p.atMostOnce && !p.deduplicates }
+func (g guarantee) forbidsRepeats() bool { return g.atMostOnce && !g.deduplicates }
 
-// wouldRepeat reports whether a send could break the promise, because an earlier one may have stored the message.
-func (s *Service) wouldRepeat(p promise, m *published) bool {
-	if !p.atMostOnce || push.ReceiveCount(m.received) <= 1 {
+// wouldRepeat reports whether a send could break the guarantee, because an earlier one may have stored the message.
+func (s *Service) wouldRepeat(g guarantee, m *published) bool {
+	if !g.atMostOnce || push.ReceiveCount(m.received) <= 1 {
 		return false
 	}
-	return !p.deduplicates || s.queueTime(m.received).Sub(firstReceive(m.received)) > recognisedFor
+	return !g.deduplicates || s.queueTime(m.received).Sub(firstReceive(m.received)) > recognisedFor
 }
 
-// feedQueue sends messages from the queue of a subscription to the subscriber's queue, and returns their fates.
-func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*published) []push.Disposition {
+// feedQueue sends messages from the queue of a subscription to the subscriber's queue, and returns their outcomes.
+func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*published) []push.Outcome {
 	if len(messages) == 0 {
 		return nil
 	}
 	to := sub.queue()
-	p := s.subscriberPromise(ctx, sub)
-	sent := slices.DeleteFunc(slices.Clone(messages), func(m *published) bool { return s.wouldRepeat(p, m) })
-	given, failure := s.sendIfKnown(ctx, sub, to, p, sent)
+	g := s.subscriberGuarantee(ctx, sub)
+	sent := slices.DeleteFunc(slices.Clone(messages), func(m *published) bool { return s.wouldRepeat(g, m) })
+	given, failure := s.sendIfKnown(ctx, sub, to, g, sent)
 	// A held message must not overtake a message of its group that goes back.
-	holds := p.err != nil || p.forbidsRepeats() || p.atMostOnce && !slices.Contains(given, outcomeUnknown)
+	holds := g.err != nil || g.forbidsRepeats() || g.atMostOnce && !slices.Contains(given, push.InDoubt)
+	throttled := slices.Contains(given, push.Throttled)
+	statuses := map[*published]push.Status{}
+	for i, m := range sent {
+		statuses[m] = given[i]
+	}
+
 	// blockedFor has the retry delays of FIFO groups whose dead-letter queue is unavailable.
 	blockedFor := map[string]time.Duration{}
-	fates := make([]push.Disposition, len(messages))
+	outcomes := make([]push.Outcome, len(messages))
 	for i, m := range messages {
-		outcome, reason := outcomeRejected, "queue "+to.Name+" delivers at most once, and may have received the message"
-		if at := slices.Index(sent, m); at >= 0 && (given[at] != outcomeUnknown || !p.forbidsRepeats()) {
-			outcome, reason = given[at], failure
+		status, wasSent := statuses[m]
+		reason := failure
+		if !wasSent || status == push.InDoubt && g.forbidsRepeats() {
+			status, reason = push.Rejected, "queue "+to.Name+" delivers at most once, and may have received the message"
 		}
 		switch {
-		case outcome == outcomeDelivered:
+		case status == push.Done:
 			s.count(sub, backend.Deliveries{Delivered: 1})
 		case blockedFor[m.GroupID] > 0:
-			fates[i].RetryAfter = blockedFor[m.GroupID]
-		case outcome.retryable() && !s.hasWaitedTooLong(m):
-			fates[i] = s.retryLater(m.received, errors.New(reason))
-			fates[i].NotAnAttempt = holds
-			fates[i].Throttled = slices.Contains(given, outcomeThrottled)
-			if sub.record.FIFO || p.deduplicates {
-				fates[i].RetryAfter = min(fates[i].RetryAfter, dedupRetryMax)
+			outcomes[i] = push.Outcome{Status: push.Failed, RetryAfter: blockedFor[m.GroupID]}
+		case status.IsRetried() && !s.hasWaitedTooLong(m):
+			outcomes[i] = s.retryLater(m.received, errors.New(reason))
+			outcomes[i].Hold = holds
+			if throttled {
+				outcomes[i].Status = push.Throttled
+			}
+			if sub.record.FIFO || g.deduplicates {
+				outcomes[i].RetryAfter = min(outcomes[i].RetryAfter, dedupRetryMax)
 			}
 		default:
 			giveUp := s.failOrRetry
-			if p.missing || p.atMostOnce { // another attempt would be in vain, or is not allowed
+			if g.missing || g.atMostOnce { // another attempt would be in vain, or is not allowed
 				giveUp = s.deadLetter
 			}
-			fates[i] = giveUp(ctx, sub, m, reason)
+			outcomes[i] = giveUp(ctx, sub, m, reason)
 			if sub.record.FIFO {
-				blockedFor[m.GroupID] = fates[i].RetryAfter
+				blockedFor[m.GroupID] = outcomes[i].RetryAfter
 			}
 		}
 	}
-	return fates
+	return outcomes
 }
 
-// sendIfKnown is sendToQueue, but fails without a send if the promise of the queue is not known.
+// sendIfKnown is sendToQueue, but fails without a send if the guarantee of the queue is not known.
 func (s *Service) sendIfKnown(
-	ctx context.Context, sub *subscription, to queue.Target, p promise, messages []*published,
-) (outcomes []deliveryOutcome, reason string) {
-	if p.err != nil {
-		return slices.Repeat([]deliveryOutcome{outcomeFailed}, len(messages)), "queue " + to.Name + ": " + p.err.Error()
+	ctx context.Context, sub *subscription, to queue.Target, g guarantee, messages []*published,
+) (statuses []push.Status, reason string) {
+	if g.err != nil {
+		return slices.Repeat([]push.Status{push.Failed}, len(messages)), "queue " + to.Name + ": " + g.err.Error()
 	}
-	return s.sendToQueue(ctx, sub, to, p, messages)
+	return s.sendToQueue(ctx, sub, to, g, messages)
 }
 
 // onceLetter implements push.DeadLetter. The receive count cannot record the doubt about a dead letter, because it
 // counts the attempts at the subscriber.
 type onceLetter struct {
 	*Service
-	sub     *subscription
-	m       *published
-	to      queue.Target
-	promise promise
-	reason  string
+	sub       *subscription
+	m         *published
+	to        queue.Target
+	guarantee guarantee
+	reason    string
 	// doubted is when the first send with an unknown outcome began.
 	doubted time.Time
 	expires time.Time
@@ -146,22 +155,22 @@ type onceLetter struct {
 
 func (b *onceLetter) Try(ctx context.Context) error {
 	began := b.host.Clock.Now()
-	if !b.doubted.IsZero() && (b.promise.forbidsRepeats() || began.Sub(b.doubted) > recognisedFor) {
+	if !b.doubted.IsZero() && (b.guarantee.forbidsRepeats() || began.Sub(b.doubted) > recognisedFor) {
 		b.Abandon("dead-letter queue " + b.to.Name + " delivers at most once, and may have received the message")
 		return nil
 	}
 	if b.m.err != nil { // the signature may succeed this time
 		b.m.once, b.m.err = sync.Once{}, nil
 	}
-	outcomes, refusal := b.sendToQueue(ctx, b.sub, b.to, b.promise, []*published{b.m})
-	switch outcome := outcomes[0]; {
-	case outcome == outcomeDelivered:
+	statuses, refusal := b.sendToQueue(ctx, b.sub, b.to, b.guarantee, []*published{b.m})
+	switch status := statuses[0]; {
+	case status == push.Done:
 		b.countFailed(b.sub, 1, b.to.Name, b.reason)
 		return nil
-	case outcome == outcomeRejected, began.After(b.expires):
+	case status == push.Rejected, began.After(b.expires):
 		b.Abandon("dead-letter " + refusal)
 		return nil
-	case outcome == outcomeUnknown:
+	case status == push.InDoubt:
 		b.doubted = cmp.Or(b.doubted, began)
 	}
 	return errors.New("dead-letter " + refusal)

@@ -1,17 +1,63 @@
-package push
+package httpsink
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
 )
+
+// Lambda is the sink for the format lambda: each request has a batch, and the response says which messages have failed.
+type Lambda struct {
+	Poster
+	// Region is the region in the ARNs of all queues.
+	Region string
+}
+
+// Plan implements push.Sink.
+func (s Lambda) Plan(queue *catalog.Queue) push.Plan {
+	return push.Plan{
+		BatchSize: queue.Attributes.PushMessagesMax(), AllOrNothing: true, SharesDeletes: true, Prepare: s.prepare,
+	}
+}
+
+// Deliver implements push.Sink.
+func (s Lambda) Deliver(ctx context.Context, r *push.Request) push.Result {
+	event, err := lambdaRequest(s.Region, r.Record, r.Messages)
+	if err != nil {
+		r.Duty.Record(push.Writing, s.Clock.Now(), err)
+		return unsent(r, push.ServerFailed, err)
+	}
+	response, result := s.post(ctx, r, event)
+	switch {
+	case result.Err != nil:
+		return result
+	case response.Truncated:
+		return failed(r, push.ServerFailed,
+			fmt.Errorf("the response is incomplete, or longer than %d bytes", push.ResponseBytesMax))
+	case len(response.Body) == 0:
+		return failed(r, push.ServerFailed,
+			errors.New("the function was stopped, or returned nothing; it must return a value, even if only null"))
+	}
+	failures, ok := lambdaFailures(response.Body, response.Header, r.Messages)
+	if !ok {
+		return failed(r, push.ServerFailed, errors.New("the function failed, or the response is not a Lambda response"))
+	}
+	for _, i := range retried(r.Messages, failures) {
+		id := r.Messages[i].MessageID.String()
+		result.Outcomes[i] = atFault(r, "the function reported a failure for it", "reports that message "+id+" has failed")
+	}
+	return result
+}
 
 // event is what AWS Lambda gives to a function that an SQS queue triggers.
 type event struct{ Records []record }
@@ -39,7 +85,7 @@ type attribute struct {
 }
 
 // lambdaRequest returns the request for several messages.
-func lambdaRequest(region string, queue *catalog.Queue, messages []protocol.ReceivedMessage) (*request, error) {
+func lambdaRequest(region string, queue *catalog.Queue, messages []protocol.ReceivedMessage) (*content, error) {
 	var e event
 	ids := sha256.New()
 	for i := range messages {
@@ -76,10 +122,12 @@ func lambdaRequest(region string, queue *catalog.Queue, messages []protocol.Rece
 	}
 	header := http.Header{}
 	header.Set("Content-Type", "application/json")
-	return &request{messages: messages, id: fmt.Sprintf("%x", ids.Sum(nil)[:16]), header: header, body: body}, nil
+	return &content{id: fmt.Sprintf("%x", ids.Sum(nil)[:16]), header: header, body: body}, nil
 }
 
-// lambdaFailures returns which messages are to be kept, by the answer of a function that was executed. ok is false
+func hexOf(digest protocol.Digest) string { return hex.EncodeToString(digest[:]) }
+
+// lambdaFailures returns the IDs of the failed messages, by the answer of a function that was executed. ok is false
 // if that is all of them, because the function has failed or its answer makes no sense.
 //
 // Lambda says with a header that a function has failed. Its emulator in containers does not, and answers with the
@@ -87,7 +135,7 @@ func lambdaRequest(region string, queue *catalog.Queue, messages []protocol.Rece
 // stopped while the function works. A function in C# that returns no value looks the same, so it cannot count as
 // served.
 func lambdaFailures(answer []byte, header http.Header,
-	messages []protocol.ReceivedMessage) (failures []string, ok bool) {
+	messages []protocol.ReceivedMessage) (failures map[string]bool, ok bool) {
 	if !json.Valid(answer) || header.Get("X-Amz-Function-Error") != "" {
 		return nil, false
 	}
@@ -101,35 +149,37 @@ func lambdaFailures(answer []byte, header http.Header,
 			return nil, false
 		}
 	}
+	if len(result.BatchItemFailures) == 0 {
+		return nil, true
+	}
+	known := map[string]bool{}
+	for i := range messages {
+		known[messages[i].MessageID.String()] = true
+	}
+	failures = map[string]bool{}
 	for _, failure := range result.BatchItemFailures {
-		known := slices.ContainsFunc(messages, func(m protocol.ReceivedMessage) bool {
-			return m.MessageID.String() == failure.ItemIdentifier
-		})
-		if !known {
+		if !known[failure.ItemIdentifier] {
 			return nil, false
 		}
-		failures = append(failures, failure.ItemIdentifier)
+		failures[failure.ItemIdentifier] = true
 	}
 	return failures, true
 }
 
-// split separates the messages that are done from those that are kept. On a FIFO queue the messages of a group that
-// come after a failed one are kept too, although they were served: the next attempt must have the failed one first.
-func split(messages []protocol.ReceivedMessage, failures []string) (done, kept []protocol.ReceivedMessage) {
+// retried returns the indexes of the failed messages. On a FIFO queue, the later messages of their groups are retried
+// too, although they were served: the next attempt must have the failed one first.
+func retried(messages []protocol.ReceivedMessage, failures map[string]bool) (indexes []int) {
 	blocked := map[string]bool{}
 	for i := range messages {
 		m := &messages[i]
 		group := ""
-		if system(m, "SequenceNumber") != "" { // only FIFO queues have them
-			group = system(m, "MessageGroupId")
+		if push.SystemAttribute(m, "SequenceNumber") != "" { // only FIFO queues have them
+			group = push.SystemAttribute(m, "MessageGroupId")
 		}
-		failed := slices.Contains(failures, m.MessageID.String()) || slices.Contains(failures, m.ReceiptHandle)
-		if failed || group != "" && blocked[group] {
+		if failures[m.MessageID.String()] || group != "" && blocked[group] {
 			blocked[group] = true
-			kept = append(kept, *m)
-		} else {
-			done = append(done, *m)
+			indexes = append(indexes, i)
 		}
 	}
-	return done, kept
+	return indexes
 }

@@ -6,39 +6,30 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
-	"chasqui/frontend/protocol"
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
 
-// The queue of a subscription keeps the messages whose delivery has failed for good. The frontend that delivers its
-// messages also tells operators about these.
+// Subscriptions has the upkeep of subscriptions, which needs one frontend for each. *topics.Service implements it.
+type Subscriptions interface {
+	// SealSecrets encrypts the password and the endpoint of a subscription, if they are in plain text. It ignores other
+	// records.
+	SealSecrets(ctx context.Context, record *catalog.Queue) error
+	// ReportExpired tells operators of the messages that have expired in any subscription.
+	ReportExpired(ctx context.Context) error
+	// ReportFailed tells operators of the failed deliveries that a subscription keeps, and reports whether it has any.
+	ReportFailed(ctx context.Context, record *catalog.Queue) (found bool, err error)
+}
 
 const (
 	// failedInterval is how often a subscription that has failed deliveries is checked. After it had none, the next check
 	// comes with the next failure, or after noFailedInterval, in case another frontend has delivered meanwhile.
 	failedInterval   = 10 * time.Second
 	noFailedInterval = 2 * time.Minute
+	// expiryInterval is how often one of the frontends asks which messages of subscriptions have expired.
+	expiryInterval = time.Minute
 )
-
-// deleteFailed deletes messages so that their queue keeps them. failures says why each has failed.
-func (q *queue) deleteFailed(ctx context.Context, messages []protocol.ReceivedMessage, failures []string,
-	until time.Time) {
-	for len(messages) > 0 {
-		n := 1 // one command has one reason
-		for n < len(messages) && failures[n] == failures[0] {
-			n++
-		}
-		q.deleteAs(ctx, messages[:n], failures[0], until)
-		messages = messages[n:]
-		failures = failures[n:]
-		q.beginWatching()
-		select {
-		case q.failed <- struct{}{}:
-		default:
-		}
-	}
-}
 
 // beginWatching runs watchFailed for as long as this frontend has the duty, unless it is running.
 func (q *queue) beginWatching() {
@@ -58,17 +49,11 @@ func (q *queue) watchFailed(ctx context.Context) {
 		outage.Record(q.host, err, "cannot look for failed deliveries", "failed deliveries can be looked for again",
 			"account", q.key.Account, "queue", q.key.Name)
 
-		interval, wake := noFailedInterval, q.failed
 		if found || err != nil {
-			interval, wake = failedInterval, nil
+			q.await(ctx, nil, failedInterval)
+		} else {
+			q.await(ctx, q.failed, noFailedInterval)
 		}
-		timer := q.host.Clock.NewTimer(interval)
-		select {
-		case <-timer.C():
-		case <-wake:
-		case <-ctx.Done():
-		}
-		timer.Stop()
 	}
 }
 
@@ -80,10 +65,27 @@ func (q *queue) reportFailed(ctx context.Context) (found bool, err error) {
 	defer cancel()
 	record, err := q.records.Queue(ctx, q.key.Account, q.key.Name)
 	if err == nil {
-		found, err = q.topics.ReportFailed(ctx, record)
+		found, err = q.workers.Subscriptions.ReportFailed(ctx, record)
 	}
 	if errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, partitions.ErrReplaced) { // the subscription has ended
 		return false, nil
 	}
 	return found, err
+}
+
+// watchExpiry has expired messages of subscriptions reported while that falls to this frontend, until ctx ends.
+func (p *Pusher) watchExpiry(ctx context.Context) {
+	var outage node.Outage
+	for node.Wait(ctx, p.host.Clock, expiryInterval) == nil {
+		if !p.reportsExpiry.Load() {
+			continue
+		}
+		round, cancel := context.WithTimeout(ctx, expiryInterval)
+		err := p.workers.Subscriptions.ReportExpired(round)
+		cancel()
+		if ctx.Err() == nil {
+			outage.Record(p.host, err, "cannot count expired topic messages",
+				"expired topic messages can be counted again")
+		}
+	}
 }
