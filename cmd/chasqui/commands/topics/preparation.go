@@ -28,48 +28,49 @@ const dryRunAttribute = "ChasquiDryRun"
 type preparation struct {
 	*access.Connection
 	topic string
-	// dryRun is called before the first change, unless it is nil.
-	dryRun func() error
-	// missing is the name of the dead-letter queue if that must be created.
-	missing string
-	// named is the ARN of a dead-letter queue that was given by its name. It belongs to the caller, unlike some topics.
-	named   string
+	// deadLetter is the ARN that the dead-letter queue has or will have, or "" if there is none.
+	deadLetter string
+	// byName says that this queue was given by its name. It then belongs to the caller, unlike some topics.
+	byName bool
+	// toCreate is its name if it does not exist yet.
+	toCreate string
+	// dryRun asks chasqui whether it would accept the subscription, and checked says that this is no longer needed.
+	dryRun  func() error
+	checked bool
 	granted []grant
 }
 
 // grant is a policy that a preparation has extended.
 type grant struct{ queue, url, before, after string }
 
-// findDeadLetters returns the ARN that a dead-letter queue has or will have, or "" without a name.
-func (p *preparation) findDeadLetters(ctx context.Context, name string) (string, error) {
-	if name == "" || strings.HasPrefix(name, "arn:") {
-		return name, nil
+// newPreparation looks up a dead-letter queue by its name, URL or ARN, unless that is "". It changes nothing.
+func newPreparation(ctx context.Context, c *access.Connection, topic, deadLetter string) (*preparation, error) {
+	p := &preparation{Connection: c, topic: topic}
+	if deadLetter == "" || strings.HasPrefix(deadLetter, "arn:") {
+		p.deadLetter = deadLetter
+		return p, nil
 	}
-	arn, err := p.QueueARN(ctx, name)
+	arn, err := c.QueueARN(ctx, deadLetter)
 	if err == nil {
-		p.named = *arn
-		return *arn, nil
+		p.deadLetter, p.byName = *arn, true
+		return p, nil
 	}
-	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(name, "://") {
-		return "", err
+	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(deadLetter, "://") {
+		return nil, err
 	}
-	if err := queuefile.CheckName(name); err != nil {
-		return "", fmt.Errorf("the dead-letter queue: %w", err)
+	if err := queuefile.CheckName(deadLetter); err != nil {
+		return nil, fmt.Errorf("the dead-letter queue: %w", err)
 	}
-	p.missing = name
-	return strings.Replace(strings.TrimSuffix(p.topic, access.QueueName(p.topic)), ":sns:", ":sqs:", 1) + name, nil
+	arnPrefix := strings.Replace(strings.TrimSuffix(topic, access.QueueName(topic)), ":sns:", ":sqs:", 1)
+	p.deadLetter, p.toCreate = arnPrefix+deadLetter, deadLetter
+	return p, nil
 }
 
-// run prepares the queues of a subscription, and then calls submit. It sets deadLetter if it creates that queue.
-func (p *preparation) run(ctx context.Context, subscriber string, deadLetter *string, submit func() error) error {
+// run prepares the queues of a subscription, and then calls submit. That must read p.deadLetter, because a new queue
+// can get another ARN than expected.
+func (p *preparation) run(ctx context.Context, subscriber string, submit func() error) error {
 	p.SkipReview() // a policy only gets a statement, or loses it again if no subscription needs it
-	err := p.letTopicSend(ctx, subscriber)
-	if err == nil && p.missing != "" {
-		err = p.createDeadLetters(ctx, deadLetter)
-	}
-	if err == nil {
-		err = p.letTopicSend(ctx, *deadLetter)
-	}
+	err := p.prepareQueues(ctx, subscriber)
 	if err == nil {
 		err = submit()
 	}
@@ -80,34 +81,40 @@ func (p *preparation) run(ctx context.Context, subscriber string, deadLetter *st
 		return err
 	}
 	// Before the subscription named the queues, a concurrent "queue apply" may have removed the statements as leftovers.
-	p.dryRun = nil
+	p.checked = true
+	return p.prepareQueues(ctx, subscriber)
+}
+
+// prepareQueues lets the topic send to both queues, and creates the dead-letter queue if it is missing.
+func (p *preparation) prepareQueues(ctx context.Context, subscriber string) error {
 	if err := p.letTopicSend(ctx, subscriber); err != nil {
 		return err
 	}
-	return p.letTopicSend(ctx, *deadLetter)
+	if p.toCreate != "" {
+		if err := p.checkOnce(ctx); err != nil {
+			return err
+		}
+		arn, err := p.ProvideDeadLetterQueue(ctx, p.toCreate)
+		if err != nil {
+			return err
+		}
+		p.deadLetter, p.byName, p.toCreate = *arn, true, ""
+	}
+	return p.letTopicSend(ctx, p.deadLetter)
 }
 
-// beforeChange returns an error if chasqui would reject the subscription. Other services have no dry run.
-func (p *preparation) beforeChange(ctx context.Context) error {
-	dryRun := p.dryRun
-	p.dryRun = nil
-	if dryRun == nil || p.CallerAccount(ctx) == "" {
+// checkOnce precedes each change. Before the first, it returns an error if chasqui would reject the subscription.
+func (p *preparation) checkOnce(ctx context.Context) error {
+	if p.checked {
 		return nil
 	}
-	err := dryRun()
+	p.checked = true
+	if p.CallerAccount(ctx) == "" { // other services have no dry run
+		return nil
+	}
+	err := p.dryRun()
 	if access.HasCause(err, access.UnknownAttribute, dryRunAttribute) {
 		return nil // an earlier version or an emulator, which has no error code for an unknown attribute
-	}
-	return err
-}
-
-func (p *preparation) createDeadLetters(ctx context.Context, arn *string) error {
-	if err := p.beforeChange(ctx); err != nil {
-		return err
-	}
-	created, err := p.ProvideDeadLetterQueue(ctx, p.missing)
-	if err == nil {
-		*arn, p.named = *created, *created
 	}
 	return err
 }
@@ -115,7 +122,7 @@ func (p *preparation) createDeadLetters(ctx context.Context, arn *string) error 
 // letTopicSend gives a queue a policy by which the topic can send, unless it has one. It ignores HTTP servers, and the
 // queues of other accounts, whose owners must do that.
 func (p *preparation) letTopicSend(ctx context.Context, queue string) error {
-	isOwn := access.AccountInARN(queue) == access.AccountInARN(p.topic) || queue == p.named
+	isOwn := access.AccountInARN(queue) == access.AccountInARN(p.topic) || p.byName && queue == p.deadLetter
 	if !strings.HasPrefix(queue, "arn:") || !isOwn {
 		return nil
 	}
@@ -148,7 +155,7 @@ func (p *preparation) extendPolicy(ctx context.Context, queue string, url *strin
 		return fmt.Errorf("a Deny in the policy of %s keeps the topic from sending: change it with chasqui queue set %s "+
 			"-a Policy=JSON", access.QueueName(queue), access.QueueName(queue))
 	}
-	if err := p.beforeChange(ctx); err != nil {
+	if err := p.checkOnce(ctx); err != nil {
 		return err
 	}
 	_, err = p.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{

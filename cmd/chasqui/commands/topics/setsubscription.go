@@ -58,26 +58,25 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err := connection.CheckARNs(ctx, c.DeadLetter); err != nil {
 		return err
 	}
-	queues := &preparation{Connection: connection, topic: topic}
-	deadLetter, err := queues.findDeadLetters(ctx, c.DeadLetter)
+	queues, err := newPreparation(ctx, connection, topic, c.DeadLetter)
 	if err != nil {
 		return err
 	}
-	wanted := c.applyTo(*one, filter, deadLetter)
+	wanted := c.applyTo(*one, filter, queues.deadLetter)
 	if err := connection.Confirm(ctx, g, t.Output, c.Yes, one.changeInto(wanted)); err != nil {
 		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	queues.dryRun = func() error { return tryChange(ctx, connection, c.applyTo(*one, filter, deadLetter)) }
+	queues.dryRun = func() error { return tryChange(ctx, connection, wanted) }
 	const keepsSubscriber = ""
-	err = queues.run(ctx, keepsSubscriber, &deadLetter, func() error {
+	err = queues.run(ctx, keepsSubscriber, func() error {
 		return access.RetryConflicts(func() error {
 			present, err := subscription(ctx, connection, one.ARN)
 			if err != nil {
 				return err
 			}
-			one = c.applyTo(*present, filter, deadLetter)
+			one = c.applyTo(*present, filter, queues.deadLetter)
 			return changeSubscription(ctx, connection, present, one)
 		})
 	})

@@ -131,16 +131,18 @@ func SubscribeAs(
 	if one.Protocol, one.Subscriber, err = findSubscriber(ctx, c, subscriber); err != nil {
 		return nil, err
 	}
-	queues := &preparation{Connection: c, topic: topic}
+	queues, err := newPreparation(ctx, c, topic, wanted.DeadLetter)
+	if err != nil {
+		return nil, err
+	}
+	one.DeadLetter = queues.deadLetter
 	queues.dryRun = func() error { return trySubscribe(ctx, c, topic, one) }
 	if present != nil { // Subscribe would not find it by a URL whose password is hidden
 		one.ARN = present.ARN
 		queues.dryRun = func() error { return tryChange(ctx, c, one) }
 	}
-	if one.DeadLetter, err = queues.findDeadLetters(ctx, wanted.DeadLetter); err != nil {
-		return nil, err
-	}
-	return one, queues.run(ctx, one.Subscriber, &one.DeadLetter, func() (err error) {
+	return one, queues.run(ctx, one.Subscriber, func() (err error) {
+		one.DeadLetter = queues.deadLetter
 		if one.ARN == "" {
 			if one.ARN, err = subscribe(ctx, c, topic, one); err != nil {
 				return err
