@@ -14,6 +14,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/metrics"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -187,8 +188,8 @@ func (p *Pusher) start(ctx context.Context, key dutyKey, c claim, queues map[dut
 		p.loops.Go("fetch "+key.Name, func(context.Context) { p.workers.Fetch(d.ctx, key.QueueKey, through, d) })
 		return d
 	}
-	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: make(chan struct{}, 1),
-		deadTurn: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
+	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: wakeup.New(),
+		deadTurn: make(chan struct{}, 1), failed: wakeup.New()}
 	if isFeed(key.Name) {
 		q.room = p.feedMemory
 	}

@@ -15,6 +15,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -36,9 +37,9 @@ type queue struct {
 	through *Egress // tells duty about the requests
 	room    *memory
 
-	ended    chan struct{} // has room for one: a request has ended
+	ended    wakeup.Signal // a request has ended
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
-	failed   chan struct{} // has room for one: the queue has kept a failed delivery
+	failed   wakeup.Signal // the queue has kept a failed delivery
 	next     time.Time     // when a destination with a limited rate may get more; only run uses it
 	sealAt   time.Time     // when sealSecrets may try again; only run uses it
 	// overdue says that the last messages were about to expire (shed.go); only run uses it.
@@ -297,7 +298,7 @@ func (q *queue) awaitFree(ctx context.Context, to route) (int, error) {
 	free, wait, proven := q.freeRequests(to)
 	if free <= 0 {
 		if !q.overdue {
-			q.await(ctx, q.ended, cmp.Or(wait, awaitTime)) // and then look at the settings again
+			q.ended.WaitAtMost(ctx, q.host.Clock, cmp.Or(wait, awaitTime)) // and then look at the settings again
 		}
 		return 0, nil
 	}
@@ -321,25 +322,6 @@ func (q *queue) freeRequests(to route) (free int, wait time.Duration, proven boo
 	}
 	free, wait = q.pace.free(q.host.Clock.Now(), concurrency, q.parkedMessages < parkedMax)
 	return free, wait, q.pace.proven()
-}
-
-// await waits for a signal, at most for some time.
-func (q *queue) await(ctx context.Context, signal <-chan struct{}, most time.Duration) {
-	timer := q.host.Clock.NewTimer(most)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-signal:
-	case <-ctx.Done():
-	}
-}
-
-// notify gives a signal, unless one is pending.
-func notify(signal chan<- struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
 }
 
 // isGone reports whether the server wants no more messages, and the queue's attributes have not been set since it said
@@ -401,7 +383,7 @@ func (q *queue) end(server ServerState, trouble error, record *catalog.Queue) {
 	q.pace.end(q.host.Clock.Now(), server, record.Attributes.PushConcurrency)
 	q.trouble = trouble
 	q.mu.Unlock()
-	notify(q.ended)
+	q.ended.Notify()
 }
 
 // receive takes up to most messages. There may be none.

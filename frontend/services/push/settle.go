@@ -78,7 +78,7 @@ func (r *Request) deleteFailed(ctx context.Context) {
 		r.queue.delete(ctx, handles[:n], failure, r.until)
 		handles, outcomes = handles[n:], outcomes[n:]
 		r.queue.beginWatching()
-		notify(r.queue.failed)
+		r.queue.failed.Notify()
 	}
 }
 

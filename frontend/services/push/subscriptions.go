@@ -50,9 +50,9 @@ func (q *queue) watchFailed(ctx context.Context) {
 			"account", q.key.Account, "queue", q.key.Name)
 
 		if found || err != nil {
-			q.await(ctx, nil, failedInterval)
+			_ = node.Wait(ctx, q.host.Clock, failedInterval) // the next pass notices the end of ctx
 		} else {
-			q.await(ctx, q.failed, noFailedInterval)
+			q.failed.WaitAtMost(ctx, q.host.Clock, noFailedInterval)
 		}
 	}
 }

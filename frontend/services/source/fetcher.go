@@ -14,6 +14,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -57,7 +58,7 @@ func (f *Fetcher) Run(ctx context.Context, duty *push.Duty) {
 	for ctx.Err() == nil {
 		record, err := f.Records.Queue(ctx, f.Queue.Account, f.Queue.Name)
 		if err == nil && record.Attributes.SourceUrl != "" && !duty.Elsewhere() {
-			(&fetchLoop{Fetcher: f, duty: duty, record: record, receiveDone: make(chan struct{}, 1), limit: 1,
+			(&fetchLoop{Fetcher: f, duty: duty, record: record, receiveDone: wakeup.New(), limit: 1,
 				began: f.Host.Clock.Now()}).run(ctx)
 		}
 		_ = node.Wait(ctx, f.Host.Clock, retryInterval) // the loop ends with ctx
@@ -78,7 +79,7 @@ type fetchLoop struct {
 	began        time.Time
 	attributesAt time.Time     // time of the last fetchAttributes
 	usable       bool          // fetchAttributes has found the source usable
-	receiveDone  chan struct{} // capacity 1; signals that a receive has ended
+	receiveDone  wakeup.Signal // a receive has ended
 	// sourceCtx is canceled after the queue's source was changed or removed.
 	sourceCtx context.Context
 
@@ -200,13 +201,7 @@ func (s *fetchLoop) waitForWork(ctx context.Context) {
 	if s.record.FIFO {
 		wait = markerInterval
 	}
-	timer := s.Host.Clock.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-s.receiveDone:
-	case <-ctx.Done():
-	}
+	s.receiveDone.WaitAtMost(ctx, s.Host.Clock, wait)
 }
 
 // errNoKey is reported for a queue that has a source but no access key for it.
@@ -254,10 +249,7 @@ func (s *fetchLoop) finishReceive(t concurrencyChange, err error) {
 		s.limit, s.failures = max(1, min(receivesMax, s.limit+int(t))), 0
 	}
 	s.mu.Unlock()
-	select {
-	case s.receiveDone <- struct{}{}:
-	default:
-	}
+	s.receiveDone.Notify()
 }
 
 // backOff starts an exponential backoff after a failure. Receives that fail together count once.

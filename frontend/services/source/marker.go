@@ -155,9 +155,8 @@ func (s *fetchLoop) sendMarkers(ctx context.Context) {
 			return
 		}
 		refused, err := s.client.send(ctx, batch)
-		var r *refusal
-		switch {
-		case !errors.As(err, &r):
+		switch r, isRefusal := errors.AsType[*refusal](err); {
+		case !isRefusal:
 		case strings.HasPrefix(r.code, "AccessDenied"):
 			err = errMayNotMark
 		case strings.Contains(r.code, "AccessDenied"): // KmsAccessDenied, or KMS.AccessDeniedException

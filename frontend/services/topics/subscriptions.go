@@ -96,8 +96,8 @@ func (s *Service) subscribe(
 		q.Endpoint.Value = queueARN.ReplaceAllString(q.Endpoint.Value, "${1}${2}:"+c.Account+":${4}")
 	}
 	for range changesMax {
-		var exists *metadata.QueueExistsError
-		if response, err = s.subscribeOnce(ctx, c, q); !errors.As(err, &exists) {
+		response, err = s.subscribeOnce(ctx, c, q)
+		if _, exists := errors.AsType[*metadata.QueueExistsError](err); !exists {
 			return response, err
 		}
 	}
@@ -120,7 +120,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	given, err := s.changesOf(
 		subscriptionAttributes, t.record.FIFO, settings{subscriptionProtocol: q.Protocol}, attributes,
 	)
-	if invalid := (*invalidValueError)(nil); errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*invalidValueError](err); ok {
 		return nil, sns.Invalid(invalid.Error())
 	} else if err != nil {
 		return nil, sns.InvalidBecause("Attributes", err.Error())
@@ -396,9 +396,8 @@ func (s *Service) newSubscription(ctx context.Context, t *topic, set settings) (
 		request.Attributes.Partitions = 2
 	}
 	record, err := s.catalog.CreateQueue(ctx, request)
-	var invalid *metadata.InvalidAttributeError
-	switch {
-	case errors.As(err, &invalid) && invalid.Attribute == "Log":
+	switch invalid, isInvalid := errors.AsType[*metadata.InvalidAttributeError](err); {
+	case isInvalid && invalid.Attribute == "Log":
 		return nil, &sns.Error{Code: sns.SubscriptionLimitExceeded, Message: invalid.Reason}
 	case err != nil:
 		return nil, topicError(err)
