@@ -155,8 +155,11 @@ func (q *queue) step(ctx, lasting context.Context) error {
 		return err
 	}
 	polled, err := q.awaitMessages(ctx, record)
-	if err != nil || ctx.Err() != nil || q.duty.state().standsBy {
+	if err != nil || ctx.Err() != nil {
 		return err
+	}
+	if q.duty.state().standsBy || q.isGone(record) { // either may have begun during the long poll
+		return nil
 	}
 	return q.pushNext(ctx, lasting, to, free, polled)
 }
