@@ -7,7 +7,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
-	"chasqui/frontend/msgtrace"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 )
@@ -31,8 +30,6 @@ type Service struct {
 	EditErrorHeader func(header http.Header)
 	// MoveTargets lets move tasks give messages to something that is no queue. Only one service may have it.
 	MoveTargets MoveTargets
-	// Topics lets a search follow a message through a topic. It is not for the frontend, but for package operator.
-	Topics Topics
 	// DescribeSource returns the member "source" of the attribute ChasquiConsumers, or nil. found has all programs that
 	// use the queue. Only one service may have it.
 	DescribeSource func(record *catalog.Queue, found []backend.Consumer) any
@@ -136,19 +133,6 @@ type MoveTargets interface {
 	Origins(ctx context.Context, deadLetter *catalog.Queue) (map[queue.Target]Origin, error)
 	// TargetARN returns the ARN of a task's target, or "" if it is a queue.
 	TargetARN(target queue.Target) string
-}
-
-// Topics describes topics for the search of package msgtrace.
-type Topics interface {
-	// API returns the API whose actions policies allow on a topic.
-	API() *API
-	// TopicNamed returns the record that the ARN of a topic stands for, or its name in an account. The result is zero if
-	// the text is neither.
-	TopicNamed(account, text string) queue.Target
-	// SubscriptionNamed returns the record that the ARN of a subscription stands for. It is zero for any other text.
-	SubscriptionNamed(text string) queue.Target
-	// Describe returns the archive and the subscriptions of the topic with this record.
-	Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error)
 }
 
 // MoveRoute says where a move task takes messages, as in queue.MoveTask.

@@ -25,14 +25,27 @@
 package operator
 
 import (
+	"context"
+
+	"chasqui/backend/queue"
 	"chasqui/frontend/extension"
+	"chasqui/frontend/msgtrace"
 	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
 )
+
+// Topics describes topics for a trace. *topics.Service implements it.
+type Topics interface {
+	API() *extension.API
+	TopicNamed(account, text string) queue.Target
+	SubscriptionNamed(text string) queue.Target
+	Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error)
+}
 
 // Config has what the service needs besides the frontend.
 type Config struct {
 	// Topics and Subscriptions come from the service for topics.
-	Topics        extension.Topics
+	Topics        Topics
 	Subscriptions extension.MoveTargets
 	// Caps is nil if the storage caps of queues are unknown.
 	Caps Caps

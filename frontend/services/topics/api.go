@@ -22,7 +22,7 @@ func (s *Service) API() *extension.API { return s.api }
 
 // Extension returns what topics add to a frontend.
 func (s *Service) Extension() extension.Service {
-	return extension.Service{API: s.api, Route: s.routeCertificate, MoveTargets: moveTargets{s}, Topics: tracedTopics{s}}
+	return extension.Service{API: s.api, Route: s.routeCertificate, MoveTargets: moveTargets{s}}
 }
 
 func (s *Service) newAPI() *extension.API {

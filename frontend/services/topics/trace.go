@@ -14,10 +14,9 @@ import (
 
 // This file describes topics for the search that follows a message (package msgtrace).
 
-// tracedTopics implements extension.Topics.
-type tracedTopics struct{ *Service }
-
-func (tracedTopics) TopicNamed(account, text string) queue.Target {
+// TopicNamed returns the record that the ARN of a topic stands for, or its name in an account. The result is zero if
+// the text is neither.
+func (*Service) TopicNamed(account, text string) queue.Target {
 	if arn, err := sns.ParseTopicARN("Topic", text); err == nil {
 		account, text = arn.Account, arn.Topic
 	}
@@ -27,7 +26,8 @@ func (tracedTopics) TopicNamed(account, text string) queue.Target {
 	return queue.Target{Account: account, Name: catalog.TopicRecord(text)}
 }
 
-func (s tracedTopics) SubscriptionNamed(text string) queue.Target {
+// SubscriptionNamed returns the record that the ARN of a subscription stands for. It is zero for any other text.
+func (s *Service) SubscriptionNamed(text string) queue.Target {
 	arn, err := sns.ParseSubscriptionARN(text)
 	name := catalog.SubscriptionRecord(arn.Topic, arn.Subscription)
 	if err != nil || !s.frontend.Rules.IsAccount(arn.Account) || !sns.IsTopicName(arn.Topic) ||
@@ -37,7 +37,8 @@ func (s tracedTopics) SubscriptionNamed(text string) queue.Target {
 	return queue.Target{Account: arn.Account, Name: name}
 }
 
-func (s tracedTopics) Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error) {
+// Describe returns the archive and the subscriptions of the topic with this record.
+func (s *Service) Describe(ctx context.Context, record *catalog.Queue) (*msgtrace.Topic, error) {
 	t, err := s.topicAt(ctx, record)
 	if err != nil {
 		return nil, err
