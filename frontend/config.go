@@ -199,15 +199,6 @@ func ValidateBaseURL(name, text string) error {
 	return nil
 }
 
-// PublicHost returns the host of PublicURL in lower case and without its port, or "" if there is no PublicURL.
-func (c *Config) PublicHost() string {
-	u, err := url.Parse(c.PublicURL)
-	if err != nil {
-		return ""
-	}
-	return strings.ToLower(u.Hostname())
-}
-
 // validRegion reports whether text can be the region in an ARN.
 func validRegion(text string) bool {
 	return text != "" && len(text) <= regionBytesMax && !strings.Contains(text, "_") && onlyBytes(text, isWordByte)

@@ -404,15 +404,11 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-func TestPublicHost(t *testing.T) {
-	for publicURL, want := range map[string]string{
-		"": "", "https://SQS.example.org": "sqs.example.org", "http://10.0.0.1:9324/": "10.0.0.1",
-		"https://[::1]:9324": "::1",
-	} {
+func TestValidPublicURLs(t *testing.T) {
+	for _, publicURL := range []string{"", "https://SQS.example.org", "http://10.0.0.1:9324/", "https://[::1]:9324"} {
 		config := DefaultConfig()
 		config.PublicURL = publicURL
-		require.NoError(t, config.Validate())
-		require.Equal(t, want, config.PublicHost(), publicURL)
+		require.NoError(t, config.Validate(), publicURL)
 	}
 }
 
