@@ -131,15 +131,10 @@ type batchOutcome struct {
 func (d *Driver) run(ctx context.Context) {
 	pause := idleInterval
 	for {
-		timer := d.cfg.Host.Clock.NewTimer(pause)
-		select {
-		case <-d.wake:
-		case <-timer.C():
-		case <-ctx.Done():
-			timer.Stop()
+		d.wake.WaitAtMost(ctx, d.cfg.Host.Clock, pause)
+		if ctx.Err() != nil {
 			return
 		}
-		timer.Stop()
 		pause = d.runMoves(ctx)
 	}
 }

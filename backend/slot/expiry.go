@@ -21,13 +21,9 @@ const expiriesPerRound = 64
 // runExpiry proposes a KindExpire for each partition with expired messages, once per expiryInterval, until ctx ends.
 // It also runs when a gap has opened (expiry_gap.go).
 func (s *Slot) runExpiry(ctx context.Context) {
-	timer := s.host.Clock.NewTimer(expiryInterval)
-	defer timer.Stop()
-	for ; ; timer.Reset(expiryInterval) {
-		select {
-		case <-timer.C():
-		case <-s.expiryWake:
-		case <-ctx.Done():
+	for {
+		s.expiryWake.WaitAtMost(ctx, s.host.Clock, expiryInterval)
+		if ctx.Err() != nil {
 			return
 		}
 		if !s.replica.IsLeader() {
