@@ -10,8 +10,8 @@ import (
 // This file decides how much a partition may keep in memory, and when it may reload segments (batches of messages) from
 // disk. A partition may always keep what it may reload. Otherwise spills and reloads would undo each other.
 //
-// The rules get stricter as a queue exceeds its shares of the pools in limits.go. A
-// header is a message without its body, and "a few segments" means fewSegments.
+// The rules get stricter as a queue exceeds its shares of the pools in limits.go. A header is a message without its
+// body, and "a few segments" means fewSegments.
 //
 //	the queue is                          its partition keeps               and reloads
 //	within its share of WaitingBytes      everything                        two segments ahead, and for a search

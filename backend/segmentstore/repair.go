@@ -12,7 +12,7 @@ import (
 
 // After a disaster, an operator can repair the data directory of a stopped host from that of another replica. This file
 // does so for the segments, which are batches of messages outside the Raft log. Running hosts repair each other over
-// the network instead (package slot).
+// the network instead (package segmentkeeper).
 
 // repairBytes is about how much Repair stores at a time, and the size of the files that it makes.
 const repairBytes = 4 << 20

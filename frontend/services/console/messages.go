@@ -19,7 +19,7 @@ import (
 // previewBytes is how much of a body a list has.
 const previewBytes = 300
 
-// Messages looks at messages without receiving them. *frontend.Server does.
+// Messages looks at messages without receiving them. *operator.Service does.
 type Messages interface {
 	Scan(ctx context.Context, record *catalog.Queue, request *peek.Scan) (*operator.ScanPage, error)
 }
