@@ -19,7 +19,8 @@ import (
 
 // Shrink searches for a smaller version of the scenario s that still violates rule, and returns the smallest failing
 // run. It returns nil if s itself does not violate the rule. It makes at most runsMax runs. After each one, it calls
-// progress with the number of the run, its number of faults, and whether it failed.
+// progress with the number of the run, its number of faults, and whether it failed. It passes stuck to each run as
+// Options.Stuck.
 //
 // It first removes the faults that came after the violation, then whole rounds of a storm, and then other faults by
 // delta debugging (Zeller and Hildebrandt 2002). Next it shortens the phase with faults, which speeds up all further
@@ -27,13 +28,7 @@ import (
 //
 // Spare cores speculatively run the scenarios that will probably be needed next. A wrong guess does not count as a run,
 // so the result and the calls of progress do not depend on the number of cores.
-func Shrink(s *scenario.Scenario, rule string, program *wasi.Program, runsMax int, progress func(run int, faults int,
-	failed bool)) (*outcome.Result, error) {
-	return ShrinkWatched(s, rule, program, runsMax, progress, nil)
-}
-
-// ShrinkWatched is like Shrink, and passes stuck to each run as Options.Stuck.
-func ShrinkWatched(s *scenario.Scenario, rule string, program *wasi.Program, runsMax int,
+func Shrink(s *scenario.Scenario, rule string, program *wasi.Program, runsMax int,
 	progress func(run, faults int, failed bool), stuck func(seed uint64, host string)) (*outcome.Result, error) {
 	k := &shrinker{
 		rule: rule, runsLeft: runsMax, progress: progress, passed: map[string]bool{}, workers: runtime.GOMAXPROCS(0),

@@ -45,7 +45,7 @@ func (c *shrinkCommand) Run(cli *commands) error {
 	}
 	fmt.Printf("looking for the smallest scenario that violates %s, starting with %d faults\n", rule, len(s.Faults))
 	runs, started := 0, real.ProcessorTime()
-	best, err := sim.ShrinkWatched(s, rule, program.Program, c.Runs, func(run, faults int, failed bool) {
+	best, err := sim.Shrink(s, rule, program.Program, c.Runs, func(run, faults int, failed bool) {
 		runs = run
 		what := "passes"
 		if failed {

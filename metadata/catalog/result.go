@@ -94,10 +94,7 @@ func rejected(code Code, format string, args ...any) *Result {
 	return &Result{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-const (
-	resultFields   = 4
-	detailBytesMax = 1024
-)
+const detailBytesMax = 1024
 
 // Fields implements msgpack.Record.
 func (r *Result) Fields(f *msgpack.Fields) {

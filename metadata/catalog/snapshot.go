@@ -66,8 +66,6 @@ const (
 
 	frameHeadBytes   = 5
 	recordBytesMax   = 1 << 20 // the largest record, a cached result, is below 250 KiB
-	headerFields     = 5
-	requestFields    = 4
 	snapshotBuffer   = 64 << 10
 	snapshotCRCBytes = 4
 )

@@ -14,8 +14,7 @@ import (
 type Problems []health.Problem
 
 const (
-	problemFields = 4
-	codeMax       = 64
+	codeMax = 64
 	// hostsMax bounds health.Details.Hosts and health.Loss.Notes generously: a Raft group has only a handful of members.
 	hostsMax = 64
 )

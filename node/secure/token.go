@@ -17,10 +17,9 @@ import (
 )
 
 const (
-	tokenPrefix    = "chasqui-join."
-	tokenBytesMax  = 16 << 10
-	tokenSumBytes  = 4
-	tokenFieldsMax = 5
+	tokenPrefix   = "chasqui-join."
+	tokenBytesMax = 16 << 10
+	tokenSumBytes = 4
 )
 
 // Token lets a host or an operator join a cluster, once. The first peer that presents it is accepted as that host.

@@ -31,7 +31,7 @@ const (
 	Compile = "compile"
 )
 
-// Options say what to measure. See DefaultOptions.
+// Options say what to measure.
 type Options struct {
 	// Only are the kinds to measure; all if it is empty.
 	Only []string
@@ -42,11 +42,6 @@ type Options struct {
 	// FirstSeed is the first of Seeds seeds for the figure of seeds per hour.
 	FirstSeed uint64
 	Seeds     int
-}
-
-// DefaultOptions returns what takes about six minutes on one core.
-func DefaultOptions() Options {
-	return Options{Rounds: 3, Window: 60 * time.Second, FirstSeed: 1, Seeds: 4}
 }
 
 // Figures are what was measured. Those that were not asked for are zero.

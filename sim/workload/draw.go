@@ -337,16 +337,6 @@ func DrawFIFO(plan *Plan, random *rand.Rand) {
 	}
 }
 
-// scheduledChance is the share of plans with a schedule.
-const scheduledChance = 0.4
-
-// DrawScheduled adds a queue with a schedule to some of the plans. All hosts must know schedules.
-func DrawScheduled(plan *Plan, random *rand.Rand) {
-	if d := (drawing{random: random}); d.chance(scheduledChance) {
-		plan.Scheduled = []Scheduled{{Queue: "scheduled", EverySeconds: d.pick(2, 3, 4), Change: d.perhaps(0.6, 0.2)}}
-	}
-}
-
 // sourceChance is the share of plans with a source, of those that can.
 const sourceChance = 0.4
 

@@ -87,14 +87,6 @@ func (l *Logged) Names() []string {
 	return names
 }
 
-// Names returns the names of the queues that the topic feeds, and of their dead-letter queues.
-func (p *Topic) Names() (names []string) {
-	for i := range p.Queues {
-		names = append(names, p.Queues[i].Queue, p.Queues[i].DeadLetter)
-	}
-	return names
-}
-
 // shortKeeperMs is the KeeperMs of the short forms that change something.
 const shortKeeperMs = 1000
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"chasqui/linearizability"
@@ -198,15 +197,4 @@ func (r *Run) Passed() (passed []linearizability.Operation) {
 		}
 	}
 	return passed
-}
-
-// Logged returns the part of Passed that is about consumer groups, by group.
-func (r *Run) Logged() map[string][]linearizability.Operation {
-	logged := map[string][]linearizability.Operation{}
-	for _, op := range r.Passed() {
-		if slices.ContainsFunc(r.network.Edges, func(e Edge) bool { return e.Kind == GroupEdge && e.To == op.Queue }) {
-			logged[op.Queue] = append(logged[op.Queue], op)
-		}
-	}
-	return logged
 }

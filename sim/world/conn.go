@@ -537,14 +537,3 @@ func (h *Host) Accepted(address string) (open int) {
 	}
 	return open
 }
-
-// Connections returns how many connections the host has open, and how many of those have outgoing packets held back.
-func (h *Host) Connections() (open, stalled int) {
-	for _, e := range h.endpointList {
-		open++
-		if len(e.out.held) > 0 {
-			stalled++
-		}
-	}
-	return open, stalled
-}

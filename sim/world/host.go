@@ -150,12 +150,6 @@ func (w *World) AddHost(spec HostSpec) *Host {
 // Name returns the host's name.
 func (h *Host) Name() string { return h.name }
 
-// IP returns the host's address.
-func (h *Host) IP() string { return h.ip }
-
-// Zone returns the number of the host's data center.
-func (h *Host) Zone() int { return h.zone }
-
 // Running reports whether a program runs on the host.
 func (h *Host) Running() bool { return h.guest != nil || (h.native != nil && h.native.running) }
 
