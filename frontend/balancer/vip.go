@@ -10,6 +10,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/wakeup"
 )
 
 // Two balancers share each virtual IP. The one that listens on it is the holder, and the other stands by. Each calls
@@ -42,7 +43,7 @@ type vip struct {
 	ip    netip.Addr
 	tasks *node.Tasks // the loop, and the connections through this address
 	// peerReleased wakes the loop when the peer has released the address.
-	peerReleased chan struct{}
+	peerReleased wakeup.Signal
 	// requestsPaused says that the address is about to be released; see finishRequests.
 	requestsPaused atomic.Bool
 
@@ -89,7 +90,7 @@ func newVIP(b *Balancer, wanted VIP) *vip {
 		name:         wanted.Name,
 		address:      wanted.Address,
 		tasks:        b.host.Tasks.Group(),
-		peerReleased: make(chan struct{}, 1),
+		peerReleased: wakeup.New(),
 	}
 	if at, err := netip.ParseAddrPort(wanted.Address); err == nil && !at.Addr().IsUnspecified() {
 		v.ip = at.Addr()

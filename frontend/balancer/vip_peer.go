@@ -126,10 +126,7 @@ func (v *vip) notePeerState(peer State) {
 	v.mu.Unlock()
 
 	if peerReleased { // wake the loop, so that it takes the released address at once
-		select {
-		case v.peerReleased <- struct{}{}:
-		default: // a wake-up is pending already
-		}
+		v.peerReleased.Notify()
 	}
 	if changed {
 		host.Problems.Clear(health.HostDown, peer.ID)

@@ -19,6 +19,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -52,7 +53,7 @@ type Set struct {
 	source  Source
 	keyring *encryption.Keyring
 	tasks   *node.Tasks
-	awaited chan struct{} // has room for one: a Refresh waits for the next request
+	awaited wakeup.Signal // a Refresh waits for the next request
 
 	sessions struct {
 		sync.Mutex // guards the field below
@@ -93,7 +94,7 @@ type renewal struct {
 // New returns an empty set, which gets the identities in the background until Close.
 func New(host node.Host, from Source, keyring *encryption.Keyring) *Set {
 	s := &Set{host: host.With("part", "identities"), source: from, keyring: keyring, tasks: host.Tasks.Group(),
-		awaited: make(chan struct{}, 1)}
+		awaited: wakeup.New()}
 	s.clear()
 	s.tasks.Go("identities", s.follow)
 	return s
@@ -181,10 +182,7 @@ func (s *Set) Refresh(ctx context.Context) error {
 	}
 	next := s.next
 	s.mu.Unlock()
-	select {
-	case s.awaited <- struct{}{}:
-	default:
-	}
+	s.awaited.Notify()
 	select {
 	case <-next.done:
 		return next.err

@@ -13,6 +13,7 @@ import (
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
+	"chasqui/node/wakeup"
 )
 
 // This file has the Raft operations on a catalog (the state machine of the metadata service): proposing a command, and
@@ -62,7 +63,7 @@ func newGroup(host node.Host, cfg *Config, machine *machine, replica replica) *g
 		cfg:      cfg,
 		machine:  machine,
 		replica:  replica,
-		auditLog: auditLogState{wake: make(chan struct{}, 1)},
+		auditLog: auditLogState{wake: wakeup.New()},
 	}
 }
 

@@ -62,12 +62,7 @@ func newLeaderState(s *Server) leaderState {
 }
 
 // wakeManager makes the main loop run its next round at once. It does not block.
-func (s *Server) wakeManager() {
-	select {
-	case s.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
-}
+func (s *Server) wakeManager() { s.wake.Notify() }
 
 // assignSlots assigns the initial slots to backend hosts, once enough hosts have registered. After that, it assigns the
 // slots that an operator adds.

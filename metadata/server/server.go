@@ -14,6 +14,7 @@ import (
 	"chasqui/node/health"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
+	"chasqui/node/wakeup"
 )
 
 // This file starts a metadata host: its replica of the catalog (the table of queues, backend hosts and slots), its RPC
@@ -29,7 +30,7 @@ type Server struct {
 	shards  shards
 	caller  metadata.Caller // makes RPCs to other hosts
 	tasks   *node.Tasks     // the background tasks, which Close stops
-	wake    chan struct{}   // capacity 1: wakes the manager when a heartbeat needs action
+	wake    wakeup.Signal   // wakes the manager when a heartbeat needs action
 	started time.Time
 	logouts storedLogouts // from the web console
 
@@ -160,7 +161,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 		caller:   caller,
 		liveness: newLiveness(cfg.DeadAfter),
 		tasks:    host.Tasks.Group(),
-		wake:     make(chan struct{}, 1),
+		wake:     wakeup.New(),
 		started:  host.Clock.Now(),
 		problems: health.NewList(host.Clock.Now),
 	}

@@ -11,6 +11,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
+	"chasqui/node/wakeup"
 )
 
 // The audit trail records who has changed what. Each command names its actor, and the catalog (the replicated state
@@ -75,17 +76,12 @@ const auditLogRetryAfter = time.Second
 
 // auditLogState is the state of the task that copies audit events to the server log.
 type auditLogState struct {
-	wake       chan struct{} // capacity 1: signals that there may be new events
+	wake       wakeup.Signal // signals that there may be new events
 	loggedUpTo atomic.Uint64 // the number of the latest event that is in a server log
 }
 
 // wakeAuditLog wakes writeAuditLog. It does not block, because a slow server log must not delay changes.
-func (g *group) wakeAuditLog() {
-	select {
-	case g.auditLog.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
-}
+func (g *group) wakeAuditLog() { g.auditLog.wake.Notify() }
 
 // writeAuditLog copies each audit event to the server log while this host is the leader. It runs until ctx ends. The
 // catalog drops an event only after catalog.EventsMax later ones, so no event is missed unless logging stalls.

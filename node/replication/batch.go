@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node"
+	"chasqui/node/wakeup"
 )
 
 // This file takes operations from callers to Raft, and returns their results. The leader batches all waiting operations
@@ -124,7 +125,7 @@ type batcher struct {
 	bytes   int // total encoded size of pending
 	awaited int // how many of pending are not Unawaited
 	closed  bool
-	wake    chan struct{} // capacity 1; signals that an operation was added, or that an entry has completed
+	wake    wakeup.Signal // signals that an operation was added, or that an entry has completed
 
 	inFlight           int           // the number of entries that are proposed and not yet completed
 	lastDuration       time.Duration // how long the last entry took from its proposal to its completion
@@ -141,7 +142,7 @@ const (
 	smallPerBatch = 16
 )
 
-func newBatcher(r *Replica) *batcher { return &batcher{replica: r, wake: make(chan struct{}, 1)} }
+func newBatcher(r *Replica) *batcher { return &batcher{replica: r, wake: wakeup.New()} }
 
 // add queues an operation for a later batch.
 func (b *batcher) add(op Operation) error {
@@ -156,7 +157,7 @@ func (b *batcher) add(op Operation) error {
 	b.pending = append(b.pending, op)
 	b.bytes += len(op.Data) + operationOverhead
 	b.awaited += countAwaited(op)
-	b.signal()
+	b.wake.Notify()
 	return nil
 }
 
@@ -167,14 +168,6 @@ func countAwaited(operations ...Operation) (count int) {
 		}
 	}
 	return count
-}
-
-// signal wakes up run, without blocking.
-func (b *batcher) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
 }
 
 // run proposes the pending operations until ctx is done. A second task waits for the results of the proposals.
@@ -217,7 +210,7 @@ func (b *batcher) complete(proposals <-chan *proposal) {
 		// pending.
 		b.expectedOperations = max(1, countAwaited(p.batch...)+b.awaited)
 		if len(b.pending) > 0 {
-			b.signal()
+			b.wake.Notify()
 		}
 		b.mu.Unlock()
 	}
@@ -382,7 +375,7 @@ func (b *batcher) nextBatch() []Operation {
 	} else {
 		// Move the rest to a new array, with capacity for about one more batch.
 		b.pending = append(make([]Operation, 0, len(rest)+count), rest...)
-		b.signal()
+		b.wake.Notify()
 	}
 	b.bytes -= bytes
 	b.awaited -= countAwaited(batch...)

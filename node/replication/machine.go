@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node/level"
+	"chasqui/node/wakeup"
 )
 
 // This file has the interface that a replicated state machine implements, the format of log entries, and the adapter
@@ -173,8 +174,8 @@ type fsm struct {
 	// isInstalling reports whether a leader's snapshot is being installed.
 	isInstalling func() bool
 
-	// logGrown is signalled each time that growthStep bytes of entries have been applied. It has capacity 1, or is nil.
-	logGrown   chan struct{}
+	// logGrown is signalled each time that growthStep bytes of entries have been applied. It may be nil.
+	logGrown   wakeup.Signal
 	growthStep int64
 	growth     int64 // bytes applied since the last signal
 }
@@ -229,10 +230,7 @@ func (f *fsm) countGrowth(bytes int) {
 		return
 	}
 	f.growth = 0
-	select {
-	case f.logGrown <- struct{}{}:
-	default:
-	}
+	f.logGrown.Notify()
 }
 
 // StoreConfiguration implements raft.ConfigurationStore. It stores nothing, because Raft keeps the configuration

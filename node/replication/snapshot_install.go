@@ -13,6 +13,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/rpc"
+	"chasqui/node/wakeup"
 )
 
 // This file is the follower's side of InstallSnapshot. The leader sends a snapshot as a sequence of chunks, one RPC
@@ -41,7 +42,7 @@ type incomingSnapshot struct {
 	id       uint64 // random, chosen by the sender
 	term     uint64 // the sender's term
 	pipe     *io.PipeWriter
-	activity chan struct{} // signals that a chunk has arrived
+	activity wakeup.Signal // signals that a chunk has arrived
 	received chan struct{} // closed when all chunks have arrived
 	finished chan struct{} // closed when Raft has responded, and response and err are set
 	response any
@@ -127,10 +128,7 @@ func (g *Groups) receiveChunk(call *rpc.Call) ([]byte, error) {
 		return g.awaitInstall(call, chunk, incoming)
 	}
 
-	select {
-	case incoming.activity <- struct{}{}:
-	default: // watchTransfer has not consumed the previous signal yet
-	}
+	incoming.activity.Notify()
 	if _, err := incoming.pipe.Write(chunk.data); err != nil {
 		return nil, fmt.Errorf("snapshot transfer was aborted: %w", err)
 	}
@@ -254,7 +252,7 @@ func (g *Groups) startTransfer(from rpc.Peer, chunk *snapshotChunk) (*incomingSn
 		id:       chunk.transferID,
 		term:     req.Term,
 		pipe:     writer,
-		activity: make(chan struct{}, 1),
+		activity: wakeup.New(),
 		received: make(chan struct{}),
 		finished: make(chan struct{}),
 	}

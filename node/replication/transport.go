@@ -15,6 +15,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/rpc"
+	"chasqui/node/wakeup"
 	"chasqui/node/wal"
 )
 
@@ -49,8 +50,8 @@ type transport struct {
 
 	// arrivals gets a copy of each incoming message while a snapshot is being received (Groups.watchTransfer).
 	arrivals chan any
-	// progressed signals that a follower has responded. Its capacity is 1.
-	progressed chan struct{}
+	// progressed signals that a follower has responded.
+	progressed wakeup.Signal
 
 	mu         sync.Mutex // guards the fields below
 	peers      map[MemberName]peerProgress
@@ -94,7 +95,7 @@ func newTransport(g *Groups, cfg *Config, logs *logStore) *transport {
 		arrivals:    make(chan any),
 		leadership:  new(leadership),
 		commitIndex: func() uint64 { return 0 },
-		progressed:  make(chan struct{}, 1),
+		progressed:  wakeup.New(),
 		peers:       make(map[MemberName]peerProgress),
 	}
 }
@@ -436,10 +437,7 @@ func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest
 	}
 	t.peers[id] = p
 
-	select {
-	case t.progressed <- struct{}{}:
-	default:
-	}
+	t.progressed.Notify()
 }
 
 // progress returns a copy of the leader's view of all followers.

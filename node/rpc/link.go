@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/node"
+	"chasqui/node/wakeup"
 )
 
 // readBufferBytes is the size of a connection's read buffer. One read system call can fetch this many bytes of small
@@ -36,7 +37,7 @@ type link struct {
 	outbox
 	// nextSweep is the link age at which timerLoop next scans the calls for expired deadlines, or noSweep.
 	nextSweep        time.Duration
-	sweepRescheduled chan struct{} // tells timerLoop that nextSweep was moved to an earlier time
+	sweepRescheduled wakeup.Signal // tells timerLoop that nextSweep was moved to an earlier time
 }
 
 // noSweep takes the place of a link age if no sweep is needed.
@@ -51,10 +52,7 @@ func (l *link) scheduleSweepLocked(at time.Duration) {
 		return
 	}
 	l.nextSweep = at
-	select {
-	case l.sweepRescheduled <- struct{}{}:
-	default: // timerLoop has already been signalled
-	}
+	l.sweepRescheduled.Notify()
 }
 
 // init initializes an embedded link, which has no network connection yet.
@@ -64,7 +62,7 @@ func (l *link) init(host node.Host, config Config, cancelDial func()) {
 	l.createdAt = host.Clock.Now()
 	l.cancelDial = cancelDial
 	l.done = make(chan struct{})
-	l.sweepRescheduled = make(chan struct{}, 1)
+	l.sweepRescheduled = wakeup.New()
 	l.initOutbox()
 }
 

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"chasqui/node/wakeup"
 )
 
 // This file is the write buffer of a link (one end of a connection). Senders append whole frames (requests or
@@ -20,7 +22,7 @@ const smallBatchBytes = 4 << 10
 // outbox is the write buffer of a link. It is guarded by link.mu.
 type outbox struct {
 	hasFrames    sync.Cond     // wakes writeLoop when a frame is added to pending or deferred
-	spaceFreed   chan struct{} // signalled by writeLoop when the buffer may have shrunk; see waitForSpace
+	spaceFreed   wakeup.Signal // signalled by writeLoop when the buffer may have shrunk; see waitForSpace
 	pending      batch         // the frames for the next write
 	spareBatch   batch         // empty; keeps the memory of the previous write, and becomes the next pending
 	writingBytes int           // size of the write in progress; 0 if there is none
@@ -37,7 +39,7 @@ type outbox struct {
 
 // initOutbox initializes the link's write buffer. l.config must be set.
 func (l *link) initOutbox() {
-	l.spaceFreed = make(chan struct{}, 1)
+	l.spaceFreed = wakeup.New()
 	l.hasFrames.L = &l.mu
 	l.pending.joinWrites = l.config.JoinWrites
 	l.spareBatch.joinWrites = l.config.JoinWrites
@@ -116,7 +118,7 @@ func (l *link) writeLoop(context.Context) {
 		if l.pending.length == 0 && !l.closed {
 			// admitDeferred may have dropped responses whose deadline had passed. That can end the congestion without any
 			// write, so wake waitForSpace.
-			l.signalSpace()
+			l.spaceFreed.Notify()
 			l.hasFrames.Wait()
 			continue
 		}
@@ -144,15 +146,7 @@ func (l *link) writeLoop(context.Context) {
 		l.writingBytes = 0
 		l.completedWrites++
 		l.spareBatch = outgoing.emptied()
-		l.signalSpace()
-	}
-}
-
-// signalSpace wakes waitForSpace, which then checks the write buffer again.
-func (l *link) signalSpace() {
-	select {
-	case l.spaceFreed <- struct{}{}:
-	default: // a signal is already pending
+		l.spaceFreed.Notify()
 	}
 }
 

@@ -129,7 +129,7 @@ func (a *allocator) free(s *segment) {
 }
 
 // wakeAllocator makes the allocator remove surplus freed segments, or retry on a full disk. It does not block.
-func (j *Journal) wakeAllocator() { signal(j.allocatorWakeup) }
+func (j *Journal) wakeAllocator() { j.allocatorWakeup.Notify() }
 
 // run prepares segments until the journal is closed or has failed. Any error except a full disk is fatal, and poisons
 // the journal, which terminates the host.
@@ -140,7 +140,7 @@ func (a *allocator) run(ctx context.Context) {
 		switch {
 		case err == nil:
 			a.journal.diskFull.Store(false)
-			signal(a.journal.segmentCreated)
+			a.journal.segmentCreated.Notify()
 			a.offer(ctx, s)
 			a.updateLoad()
 		case a.mayRetry(err):

@@ -13,6 +13,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/metrics"
+	"chasqui/node/wakeup"
 )
 
 // This file opens and closes the journal. The journal consists of preallocated files, called segments. Three goroutines
@@ -39,7 +40,7 @@ type Journal struct {
 	// These fields handle segment files that another program has deleted or damaged (lost.go).
 	newestLostSegment atomic.Uint64 // id of the newest lost segment; 0 if there is none
 	latestLoss        string        // describes that loss; only CheckSegments uses it
-	evacuationDue     chan struct{} // asks the writer to empty that segment and all older ones
+	evacuationDue     wakeup.Signal // asks the writer to empty that segment and all older ones
 
 	queue         chan *request // requests for the writer
 	closing       chan struct{} // closed by Close: no new requests
@@ -51,8 +52,8 @@ type Journal struct {
 	keepFreeBytes   atomic.Int64 // bytes of the disk to leave free, see KeepFree
 	diskFull        atomic.Bool  // the disk has no space for another segment
 	spaceProvider   atomic.Pointer[SpaceProvider]
-	segmentCreated  chan struct{} // see SegmentCreated
-	allocatorWakeup chan struct{} // a segment was freed, or disk space must be saved
+	segmentCreated  wakeup.Signal // see SegmentCreated
+	allocatorWakeup wakeup.Signal // a segment was freed, or disk space must be saved
 	freedBytes      atomic.Int64  // total size of the freed segments that wait to be recycled
 
 	syncDurations metrics.Histogram // durations of the writer's fsyncs
@@ -135,14 +136,14 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 		queue:           make(chan *request, cfg.QueueDepth),
 		closing:         make(chan struct{}),
 		poisoned:        make(chan struct{}),
-		segmentCreated:  make(chan struct{}, 1),
-		allocatorWakeup: make(chan struct{}, 1),
+		segmentCreated:  wakeup.New(),
+		allocatorWakeup: wakeup.New(),
 		writerStopped:   make(chan struct{}),
 		index:           newIndex(cfg.CacheBytes),
 		reservations:    spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
 		segmentByID:     map[uint64]*segment{},
 		expectedFiles:   map[uint64]expectedFile{},
-		evacuationDue:   make(chan struct{}, 1),
+		evacuationDue:   wakeup.New(),
 	}
 	if err := j.start(); err != nil {
 		j.tasks.Stop()
@@ -299,14 +300,6 @@ func (j *Journal) NearlyFull() bool {
 	j.mu.RUnlock()
 	// available is the free space of the current segment, less the space that queued requests will take.
 	return j.reservations.available() < size/nearlyFullDivisor
-}
-
-// signal sends on a channel without blocking. The signal is dropped if the channel cannot take it.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // poison handles a fatal error. It terminates the host with Host.Fail. In case Fail returns, poison also makes all

@@ -127,7 +127,7 @@ func (j *Journal) CheckSegments() (lost string, err error) {
 	if !j.isEvacuating() {
 		return "", err
 	}
-	signal(j.evacuationDue)
+	j.evacuationDue.Notify()
 	j.wakeAllocator()
 	return j.latestLoss, err
 }

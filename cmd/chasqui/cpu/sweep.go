@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 	"time"
+
+	"chasqui/node/wakeup"
 )
 
 // After each cycle of the garbage collector, a goroutine of the runtime sweeps the heap. It is always ready to run, and
@@ -25,13 +27,10 @@ type sentinel struct {
 
 // sweeps returns a channel that gets a signal at the beginning of each sweep, until ctx ends.
 func sweeps(ctx context.Context) <-chan struct{} {
-	began := make(chan struct{}, 1)
+	began := wakeup.New()
 	var swept func(*sentinel)
 	swept = func(s *sentinel) {
-		select {
-		case began <- struct{}{}:
-		default:
-		}
+		began.Notify()
 		if ctx.Err() == nil {
 			runtime.SetFinalizer(s, swept) // a cleanup would run at the end of the sweep
 		}
