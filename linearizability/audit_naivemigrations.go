@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -67,10 +68,7 @@ var errNeverFrozen = errors.New("a partition has arrived that was not frozen in 
 // migrationUnit returns the name under which the command's partition migrates. A partition that reads a log migrates
 // under the name of the log queue's partition. Any other partition migrates under its own name.
 func (c *appliedCommand) migrationUnit() string {
-	if c.settings.log != "" {
-		return c.settings.log
-	}
-	return c.partition
+	return cmp.Or(c.settings.log, c.partition)
 }
 
 // migrating returns the partition with this name from one of the slot's migrants, or nil.

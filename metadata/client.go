@@ -209,7 +209,7 @@ func (c *Client) callForResult(ctx context.Context, method rpc.Method, body []by
 	if err != nil {
 		return nil, err
 	}
-	return result, resultError(result)
+	return result, ResultError(result)
 }
 
 // callAndDecode calls a method of the responsible leader, and decodes the response as an A (PA is *A). The result is

@@ -25,9 +25,9 @@ func TestResultErrors(t *testing.T) {
 		catalog.PurgeInProgress: ErrPurgeInProgress, catalog.InvalidAttribute: ErrInvalidAttribute,
 		catalog.TooManyTags: ErrTooManyTags, catalog.NotReady: ErrUnavailable, catalog.LimitReached: ErrLimitReached,
 	}
-	require.NoError(t, resultError(&catalog.Result{}))
+	require.NoError(t, ResultError(&catalog.Result{}))
 	for code := catalog.QueueExists; code <= catalog.BadCommand; code++ {
-		err := resultError(&catalog.Result{Code: code, Detail: "why", Attribute: "A"})
+		err := ResultError(&catalog.Result{Code: code, Detail: "why", Attribute: "A"})
 		if want[code] == nil {
 			require.ErrorIs(t, err, ErrInvalidRequest, code)
 		} else {

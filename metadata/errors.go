@@ -122,8 +122,8 @@ func (e *detailedError) Error() string { return e.detail }
 // Unwrap makes errors.Is hold for the kind.
 func (e *detailedError) Unwrap() error { return e.kind }
 
-// resultError returns the error for a result, or nil if its code is OK.
-func resultError(r *catalog.Result) error {
+// ResultError returns the error for a result, or nil if its code is OK.
+func ResultError(r *catalog.Result) error {
 	detail := cmp.Or(r.Detail, r.Code.String()) // the cached result of a retry may have no text
 	switch r.Code {
 	case catalog.OK:

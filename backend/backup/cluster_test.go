@@ -356,7 +356,7 @@ func (c *cluster) record(name string) *catalog.Queue {
 
 // records returns those of all queues, topics and subscriptions.
 func (c *cluster) records() (all []*catalog.Queue) {
-	require.NoError(c.t, (&Installation{Catalog: c.catalog}).eachQueue(c.soon(), []int{0}, func(q *catalog.Queue) error {
+	require.NoError(c.t, c.catalog.EachRecord(c.soon(), 0, func(q *catalog.Queue) error {
 		all = append(all, q)
 		return nil
 	}))

@@ -46,44 +46,18 @@ type Installation struct {
 	Opens func(ctx context.Context, key *catalog.DataKey) error
 }
 
-// check returns an error if the installation cannot be backed up or restored, and otherwise its level and the shards
-// that have its queues: 0 alone if there are none.
-func (in *Installation) check(ctx context.Context) (clusterLevel int, shards []int, err error) {
+// check returns an error if the installation cannot be backed up or restored, and otherwise its level and the number
+// of its shards, which may be 0.
+func (in *Installation) check(ctx context.Context) (clusterLevel, shards int, err error) {
 	topology, err := in.Catalog.CurrentTopology(ctx)
 	oldest := level.Supported().Oldest
 	switch {
 	case err != nil:
-		return 0, nil, err
+		return 0, 0, err
 	case topology.Level < oldest: // the hosts have just opened old data, or created the cluster
-		return 0, nil, fmt.Errorf("%w: the cluster's level has not yet risen to %d", metadata.ErrUnavailable, oldest)
-	case len(topology.ShardVersions) == 0:
-		return topology.Level, []int{0}, nil
+		return 0, 0, fmt.Errorf("%w: the cluster's level has not yet risen to %d", metadata.ErrUnavailable, oldest)
 	}
-	for i := range topology.ShardVersions {
-		shards = append(shards, i+1)
-	}
-	return topology.Level, shards, nil
-}
-
-// eachQueue calls use with the queues of all accounts, until it returns an error.
-func (in *Installation) eachQueue(ctx context.Context, shards []int, use func(*catalog.Queue) error) error {
-	for _, shard := range shards {
-		var last metadata.QueueKey
-		for more := true; more; {
-			var queues []*catalog.Queue
-			var err error
-			if queues, more, err = in.Catalog.Records(ctx, shard, last); err != nil {
-				return err
-			}
-			for _, q := range queues {
-				if err := use(q); err != nil {
-					return err
-				}
-				last = metadata.QueueKey{Account: q.Account, Name: q.Name}
-			}
-		}
-	}
-	return nil
+	return topology.Level, len(topology.ShardVersions), nil
 }
 
 // dataKeys returns the data keys of all accounts.

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
@@ -270,9 +271,9 @@ func (p *twins) acts(name string) bool {
 
 // identities returns all identities, without what changes in a restoration.
 func (c *cluster) identities() (all []catalog.Identity) {
-	reader := &taking{Installation: &Installation{Catalog: c.catalog}}
-	require.NoError(c.t, reader.readIdentities(c.soon()))
-	for _, i := range reader.identities {
+	identities, err := metadata.Identities(c.soon(), c.catalog)
+	require.NoError(c.t, err)
+	for _, i := range identities {
 		i.Version, i.Trust.Epoch = 0, 0
 		all = append(all, *i)
 	}

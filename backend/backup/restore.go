@@ -124,7 +124,7 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	if err != nil {
 		return err
 	}
-	r.sharded = shards[0] != 0
+	r.sharded = shards > 0
 	manifest, err := ReadManifest(ctx, store)
 	if err != nil {
 		return err
@@ -181,10 +181,10 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 }
 
 // checkQueues returns the queues of the installation. There must be none, unless the restoration goes on.
-func (r *restoring) checkQueues(ctx context.Context, shards []int,
+func (r *restoring) checkQueues(ctx context.Context, shards int,
 	backup uint64) (map[queue.Target]*catalog.Queue, error) {
 	present, found, begun := map[queue.Target]*catalog.Queue{}, "", r.before.RestoredID == backup
-	err := r.eachQueue(ctx, shards, func(q *catalog.Queue) error {
+	err := r.Catalog.EachRecord(ctx, shards, func(q *catalog.Queue) error {
 		present[nameOf(q)], found, begun = q, catalog.DisplayName(q.Name), begun || isMarked(q, backup)
 		return nil
 	})

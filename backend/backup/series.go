@@ -75,7 +75,7 @@ func (in *Installation) checkNoOriginal(ctx context.Context, others []dated) err
 		if err != nil {
 			return err
 		}
-		if err := in.eachQueue(ctx, shards, func(q *catalog.Queue) error {
+		if err := in.Catalog.EachRecord(ctx, shards, func(q *catalog.Queue) error {
 			twin := saved.byName[nameOf(q)]
 			if twin != nil && twin.ID == q.ID && twin.CreatedMs == q.CreatedMs && twin.ImportedMs == q.ImportedMs {
 				return d.unknown()

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -92,7 +92,7 @@ type taking struct {
 	records
 	store    Store
 	level    int
-	shards   []int
+	shards   int
 	captured []uint16 // the slots that may have a capture
 	id       uint64
 	key      key
@@ -266,7 +266,7 @@ func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) err
 // readCatalog reads the records. Each kind is read after what refers to it: messages, then queues, then data keys and
 // identities. So every reference resolves, unless its target was deleted.
 func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
-	if err := t.eachQueue(ctx, t.shards, func(q *catalog.Queue) error {
+	if err := t.Catalog.EachRecord(ctx, t.shards, func(q *catalog.Queue) error {
 		if q.Restoring {
 			t.manifest.LeftOut = append(t.manifest.LeftOut, shown(q))
 			return nil
@@ -295,26 +295,8 @@ func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
 	if known.Restoring && t.lacks == nil {
 		t.lacks = errors.New("the backup may be missing queues, because the restore of another backup has not finished")
 	}
-	return t.readIdentities(ctx)
-}
-
-// readIdentities reads the change feed to its end, which gives a consistent view of the identities.
-func (t *taking) readIdentities(ctx context.Context) error {
-	all := map[catalog.IdentityID]*catalog.Identity{}
-	for after, more := uint64(0), true; more; {
-		var changed []*catalog.Identity
-		var err error
-		if changed, more, err = t.Catalog.IdentityChanges(ctx, after); err != nil {
-			return err
-		}
-		for _, i := range changed {
-			if after, all[i.IdentityID] = i.Version, i; i.DeletedMs != 0 {
-				delete(all, i.IdentityID)
-			}
-		}
-	}
-	t.identities = slices.SortedFunc(maps.Values(all), func(a, b *catalog.Identity) int { return a.Compare(b.IdentityID) })
-	return nil
+	t.identities, err = metadata.Identities(ctx, t.Catalog)
+	return err
 }
 
 // discard removes what an attempt has written, also if the operator has interrupted it.

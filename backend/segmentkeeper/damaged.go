@@ -45,12 +45,7 @@ func (*DamagedError) Unwrap() error { return segmentstore.ErrMissing }
 // Confirmed reports whether every member has responded that it cannot read the segment at the moment. A possible holder
 // has said so only if its state is copyWasIntact, which means that a restart may bring its copy back.
 func (d *DamagedError) Confirmed() bool {
-	for _, holder := range d.possibleHolders {
-		if holder.state != copyWasIntact {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(d.possibleHolders, func(h possibleHolder) bool { return h.state != copyWasIntact })
 }
 
 // describeHolders returns one sentence for each possible holder, for operators.

@@ -9,6 +9,7 @@ import (
 	"chasqui/node/msgpack"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
+	"chasqui/node/wakeup"
 )
 
 // In a long backlog, the bodies of messages are evicted to disk. The result of a receive then has only references to
@@ -56,21 +57,15 @@ func (s *Server) replyWithBodies(call *rpc.Call, target *slot.Slot, result *queu
 
 		// ReplyWhenRoom encodes the reply now if the send buffer has space, and otherwise later. Keep the permit until the
 		// reply is encoded, but wait for at most replyWaitMax.
-		encoded := make(chan struct{}, 1)
+		encoded := wakeup.New()
 		call.ReplyWhenRoom(func(scratch *msgpack.Writer) []byte {
-			encoded <- struct{}{}
+			encoded.Notify()
 			return complete.EncodeIn(scratch)
 		})
 		if len(encoded) > 0 { // the usual case, which needs no timer
 			return
 		}
-		timer := s.host.Clock.NewTimer(replyWaitMax)
-		defer timer.Stop()
-		select {
-		case <-encoded:
-		case <-timer.C():
-		case <-ctx.Done():
-		}
+		encoded.WaitAtMost(ctx, s.host.Clock, replyWaitMax)
 	})
 	if !started {
 		fail(replication.ErrClosed)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -217,10 +218,7 @@ func (s *Server) Status() []replication.Status {
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.closed = true
-	slots := make([]*slot.Slot, 0, len(s.slots))
-	for _, slot := range s.slots {
-		slots = append(slots, slot)
-	}
+	slots := slices.Collect(maps.Values(s.slots))
 	s.mu.Unlock()
 	s.closeMembers()
 	s.tasks.Stop()

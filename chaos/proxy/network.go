@@ -3,7 +3,9 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -223,14 +225,8 @@ func (n *Network) Close() {
 	for conn := range n.waiting {
 		resetPart(conn.(*net.TCPConn))
 	}
-	var all []*connection
-	for c := range n.connections {
-		all = append(all, c)
-	}
-	links := make([]*Link, 0, len(n.links))
-	for _, l := range n.links {
-		links = append(links, l)
-	}
+	all := slices.Collect(maps.Keys(n.connections))
+	links := slices.Collect(maps.Values(n.links))
 	n.mu.Unlock()
 	for _, c := range all {
 		c.reset()

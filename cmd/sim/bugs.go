@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -400,9 +401,4 @@ func (c *bugsCommand) test(bug bugs.Bug) (*hunted, error) {
 	return &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Test, Found: found, Shows: "a test"}, err
 }
 
-func orNothing(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
-}
+func orNothing(text string) string { return cmp.Or(text, "-") }

@@ -263,15 +263,15 @@ func (r *Review) readDeadLetterQueues(ctx context.Context) error {
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}
-		if arn := deadLetterARN(shown[redriveAttribute]); arn != "" {
+		if arn := DeadLetterARN(shown[redriveAttribute]); arn != "" {
 			r.byDeadLetter[subscriberKey(arn)] = append(r.byDeadLetter[subscriberKey(arn)], s)
 		}
 	}
 	return nil
 }
 
-// deadLetterARN returns the queue that a RedrivePolicy names, or "".
-func deadLetterARN(policy string) string {
+// DeadLetterARN returns the queue that a RedrivePolicy names, or "".
+func DeadLetterARN(policy string) string {
 	var parsed struct {
 		Target string `json:"deadLetterTargetArn"`
 	}

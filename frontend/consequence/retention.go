@@ -180,7 +180,7 @@ func (q *queueChange) ofSeek(ctx context.Context) []Consequence {
 
 // ofDeadLetterQueue is the rule for the source.
 func (q *queueChange) ofDeadLetterQueue(ctx context.Context) []Consequence {
-	before, after := nameIn(deadLetterARN(q.before.RedrivePolicy)), nameIn(deadLetterARN(q.after.RedrivePolicy))
+	before, after := nameIn(DeadLetterARN(q.before.RedrivePolicy)), nameIn(DeadLetterARN(q.after.RedrivePolicy))
 	switch {
 	case after == "":
 		return intended(strands("the failing messages of %s would expire instead of becoming dead letters", q.name))

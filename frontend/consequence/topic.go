@@ -201,8 +201,8 @@ func (t *topicChange) ofDeadLetterQueue(ctx context.Context) []Consequence {
 	if t.after == "" {
 		return intended(strands("a subscription of %s would lose its dead-letter queue", t.name))
 	}
-	arn := deadLetterARN(t.after)
-	if arn == "" || arn == deadLetterARN(t.before) {
+	arn := DeadLetterARN(t.after)
+	if arn == "" || arn == DeadLetterARN(t.before) {
 		return nil
 	}
 	seconds, err := t.review.retentionOf(ctx, arn)

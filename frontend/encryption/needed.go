@@ -17,7 +17,7 @@ import (
 // Catalog has the texts that a keyring encrypts: data keys, and the secrets of access keys.
 type Catalog interface {
 	AllDataKeys(ctx context.Context, account, kms string) (keys []*catalog.DataKey, more bool, err error)
-	IdentityChanges(ctx context.Context, after uint64) (changed []*catalog.Identity, more bool, err error)
+	metadata.IdentityFeed
 }
 
 var _ Catalog = (*metadata.Client)(nil)
@@ -45,20 +45,11 @@ func eachCiphertext(ctx context.Context, c Catalog, visit func(ciphertext)) erro
 			}
 		}
 	}
-	for after, more := uint64(0), true; more; {
-		var changed []*catalog.Identity
-		var err error
-		if changed, more, err = c.IdentityChanges(ctx, after); err != nil {
-			return err
+	return metadata.EachIdentityChange(ctx, c, 0, func(i *catalog.Identity) {
+		if i.Key != "" && i.DeletedMs == 0 {
+			visit(ciphertext{sealed: i.Secret, about: accessKeyAAD(i.IdentityID), accessKey: i})
 		}
-		for _, i := range changed {
-			after = i.Version
-			if i.Key != "" && i.DeletedMs == 0 {
-				visit(ciphertext{sealed: i.Secret, about: accessKeyAAD(i.IdentityID), accessKey: i})
-			}
-		}
-	}
-	return nil
+	})
 }
 
 // keyFor returns the index of the key that decrypts a text, or -1.

@@ -2,8 +2,6 @@ package frontendtest
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -17,32 +15,10 @@ func (w *World) Apply(command *catalog.Command) (*catalog.Queue, error) {
 		return nil, metadata.ErrUnavailable
 	}
 	result := catalogOf(w).Apply(w.NowMs(), [][]byte{command.Encode()})[0].(*catalog.Result)
-	switch result.Code {
-	case catalog.OK:
-		return result.Queue, nil
-	case catalog.QueueExists:
-		return nil, &metadata.QueueExistsError{Attribute: result.Attribute}
-	case catalog.NoSuchQueue:
-		return nil, metadata.ErrNoSuchQueue
-	case catalog.DeletedRecently:
-		return nil, metadata.ErrDeletedRecently
-	case catalog.PurgeInProgress:
-		return nil, metadata.ErrPurgeInProgress
-	case catalog.InvalidAttribute:
-		return nil, &metadata.InvalidAttributeError{Attribute: result.Attribute, Reason: result.Detail}
-	case catalog.NoSuchTarget:
-		return nil, metadata.ErrMissingTarget
-	case catalog.TooManyTags:
-		return nil, metadata.ErrTooManyTags
-	case catalog.Conflict:
-		return nil, metadata.ErrConflict
-	case catalog.Protected:
-		return nil, metadata.ErrProtected
-	case catalog.InUse:
-		return nil, fmt.Errorf("%w: %s", metadata.ErrInUse, result.Detail)
-	default:
-		return nil, errors.New(result.Code.String() + ": " + result.Detail)
+	if err := metadata.ResultError(result); err != nil {
+		return nil, err
 	}
+	return result.Queue, nil
 }
 
 func (w *World) CreateQueue(ctx context.Context, r metadata.CreateRequest) (*catalog.Queue, error) {

@@ -42,15 +42,10 @@ const (
 	deletedKeysMax = 1000
 )
 
-// Source is where a Set gets changes from. *metadata.Client implements it.
-type Source interface {
-	IdentityChanges(ctx context.Context, after uint64) (changed []*catalog.Identity, more bool, err error)
-}
-
 // Set has all identities. Its methods may be called concurrently.
 type Set struct {
 	host    node.Host
-	source  Source
+	source  metadata.IdentityFeed
 	keyring *encryption.Keyring
 	tasks   *node.Tasks
 	awaited wakeup.Signal // a Refresh waits for the next request
@@ -92,7 +87,7 @@ type renewal struct {
 }
 
 // New returns an empty set, which gets the identities in the background until Close.
-func New(host node.Host, from Source, keyring *encryption.Keyring) *Set {
+func New(host node.Host, from metadata.IdentityFeed, keyring *encryption.Keyring) *Set {
 	s := &Set{host: host.With("part", "identities"), source: from, keyring: keyring, tasks: host.Tasks.Group(),
 		awaited: wakeup.New()}
 	s.clear()
@@ -205,17 +200,13 @@ func (s *Set) Find(ctx context.Context, account, user string) (*catalog.Identity
 		return known.Identity, nil
 	}
 	var found *catalog.Identity
-	for more := true; more; {
-		var changed []*catalog.Identity
-		var err error
-		if changed, more, err = s.source.IdentityChanges(ctx, after); err != nil {
-			return nil, err
+	err := metadata.EachIdentityChange(ctx, s.source, after, func(i *catalog.Identity) {
+		if i.IdentityID == id {
+			found = i
 		}
-		for _, i := range changed {
-			if after = i.Version; i.IdentityID == id {
-				found = i
-			}
-		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	if found != nil && found.DeletedMs != 0 {
 		return nil, nil

@@ -1,5 +1,7 @@
 package protocol
 
+import "cmp"
+
 // SQS has two wire protocols, JSON and Query (form parameters and XML). This file has the types that make requests,
 // responses and errors independent of the protocol.
 
@@ -68,10 +70,7 @@ func (f *Fault) responsibleParty() string {
 
 // queryMessage returns the message for the Query protocol.
 func (f *Fault) queryMessage() string {
-	if f.QueryMessage != "" {
-		return f.QueryMessage
-	}
-	return f.Message
+	return cmp.Or(f.QueryMessage, f.Message)
 }
 
 // DecodeError says that a request is malformed, or that its parameters do not fit its action.

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -31,10 +32,7 @@ func (a *Attributes) PushSeconds() int {
 
 // PushMessagesMax returns how many messages one push may have, if its format is a batch (PushLambda or PushSQS).
 func (a *Attributes) PushMessagesMax() int {
-	if a.PushBatchSize != 0 {
-		return a.PushBatchSize
-	}
-	return pushBatchMax
+	return cmp.Or(a.PushBatchSize, pushBatchMax)
 }
 
 // check returns the first attribute that breaks a rule, and the reason. name is "" if the attributes are valid.

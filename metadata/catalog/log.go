@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -53,10 +54,7 @@ func ParseLogPosition(text string) (ms int64, err error) {
 
 // LogSeconds returns how long a log keeps its messages.
 func (a *Attributes) LogSeconds() int {
-	if a.RetentionPeriod != 0 {
-		return a.RetentionPeriod
-	}
-	return a.MessageRetentionPeriod
+	return cmp.Or(a.RetentionPeriod, a.MessageRetentionPeriod)
 }
 
 // LogBytes returns roughly how many bytes of messages a log keeps, or 0 if there is no limit.

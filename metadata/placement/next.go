@@ -190,12 +190,7 @@ func (c *Cell) isLostDeadOrLeaving(s *Slot, r catalog.Replica) bool {
 
 // allReplicasAreIn reports whether every replica that the catalog lists for the slot is in the Raft configuration.
 func (s *Slot) allReplicasAreIn(members *replicas.Configuration) bool {
-	for _, r := range s.Replicas {
-		if !members.Has(nameOf(r)) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.Replicas, func(r catalog.Replica) bool { return !members.Has(nameOf(r)) })
 }
 
 // promotionBlocker returns why the joining replica cannot be promoted to voter yet, or "" if it can.

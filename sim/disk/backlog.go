@@ -2,6 +2,7 @@ package disk
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -71,11 +72,7 @@ func runsOf(disks []*Disk) [][]runCopy {
 			}
 		}
 	}
-	runs := make([][]runCopy, 0, len(found))
-	for _, copies := range found {
-		runs = append(runs, copies)
-	}
-	slices.SortFunc(runs, func(a, b []runCopy) int {
+	runs := slices.SortedFunc(maps.Values(found), func(a, b []runCopy) int {
 		first, second := &a[0], &b[0]
 		return cmp.Or(cmp.Compare(second.Segment.Number, first.Segment.Number),
 			first.Segment.Partition.Compare(second.Segment.Partition), cmp.Compare(first.Sum, second.Sum))

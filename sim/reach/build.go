@@ -20,6 +20,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -86,12 +87,7 @@ func Build(source, workDir, out string) (*Profile, error) {
 
 // isIn reports whether a file or a package is in one of some folders, or below.
 func isIn(name string, folders ...string) bool {
-	for _, folder := range folders {
-		if strings.HasPrefix(name+"/", folder+"/") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(name+"/", folder+"/") })
 }
 
 // coverTool is the path of the program behind "go tool cover".

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -281,12 +282,7 @@ func details(op *linearizability.Operation) string {
 	add("at most", strconv.Itoa(op.Max))
 	add("attempt", op.AttemptID)
 	for _, values := range []map[string]string{op.Attributes, op.Values} {
-		var keys []string
-		for key := range values {
-			keys = append(keys, key)
-		}
-		slices.Sort(keys)
-		for _, key := range keys {
+		for _, key := range slices.Sorted(maps.Keys(values)) {
 			parts = append(parts, shorten(key, nameMax)+"="+shorten(values[key], nameMax))
 		}
 	}

@@ -14,15 +14,15 @@ import "chasqui/node/virtual/abi"
 // negated errno if it is negative.
 func cardModule() hostModule {
 	return hostModule{name: abi.Module, functions: []hostFunction{
-		{"net_listen", "ii", 'I', netListen},
+		{"net_listen", "ii", 'I', withBuffer(0, netListen)},
 		{"net_listen_close", "i", 'I', func(i *Instance, stack []uint64) {
 			stack[0] = errnoResult(i.machine.CloseListener(uint32(stack[0])))
 		}},
-		{"net_dial", "ii", 'I', netDial},
-		{"net_address", "iiii", 'I', netAddress},
-		{"net_float", "iii", 'I', netFloat},
-		{"net_send", "iii", 'I', netSend},
-		{"net_recv", "iii", 'I', netReceive},
+		{"net_dial", "ii", 'I', withBuffer(0, netDial)},
+		{"net_address", "iiii", 'I', withBuffer(2, netAddress)},
+		{"net_float", "iii", 'I', withBuffer(1, netFloat)},
+		{"net_send", "iii", 'I', withBuffer(1, netSend)},
+		{"net_recv", "iii", 'I', withBuffer(1, netReceive)},
 		{"net_close_write", "i", 'I', func(i *Instance, stack []uint64) {
 			stack[0] = errnoResult(i.machine.CloseWrite(uint32(stack[0])))
 		}},
@@ -30,7 +30,7 @@ func cardModule() hostModule {
 			stack[0] = errnoResult(i.machine.Close(uint32(stack[0])))
 		}},
 		{"disk_call", "iiIiiii", 'I', diskCall},
-		{"disk_result", "iii", 'I', diskResult},
+		{"disk_result", "iii", 'I', withBuffer(1, diskResult)},
 	}}
 }
 
@@ -45,70 +45,52 @@ func numberResult[N int | uint32](n N, errno abi.Errno) uint64 {
 	return uint64(n)
 }
 
-// netListen is net_listen(address, len).
-func netListen(i *Instance, stack []uint64) {
-	address, ok := i.memory.Read(uint32(stack[0]), uint32(stack[1]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
+// withBuffer implements a call that has one buffer. Its argument number at is the address, and the next is the length.
+func withBuffer(at int, call func(i *Instance, stack []uint64, buffer []byte) uint64) func(*Instance, []uint64) {
+	return func(i *Instance, stack []uint64) {
+		buffer, ok := i.memory.Read(uint32(stack[at]), uint32(stack[at+1]))
+		if !ok {
+			stack[0] = errnoResult(abi.Invalid)
+			return
+		}
+		stack[0] = call(i, stack, buffer)
 	}
-	stack[0] = numberResult(i.machine.Listen(string(address)))
+}
+
+// netListen is net_listen(address, len).
+func netListen(i *Instance, _ []uint64, address []byte) uint64 {
+	return numberResult(i.machine.Listen(string(address)))
 }
 
 // netFloat is net_float(op, address, len). It acquires, announces or releases a floating (virtual) IP address.
-func netFloat(i *Instance, stack []uint64) {
-	ip, ok := i.memory.Read(uint32(stack[1]), uint32(stack[2]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
-	stack[0] = errnoResult(i.machine.Float(abi.FloatOp(uint32(stack[0])), string(ip)))
+func netFloat(i *Instance, stack []uint64, ip []byte) uint64 {
+	return errnoResult(i.machine.Float(abi.FloatOp(uint32(stack[0])), string(ip)))
 }
 
 // netDial is net_dial(address, len).
-func netDial(i *Instance, stack []uint64) {
-	address, ok := i.memory.Read(uint32(stack[0]), uint32(stack[1]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
-	stack[0] = numberResult(i.machine.Dial(string(address)))
+func netDial(i *Instance, _ []uint64, address []byte) uint64 {
+	return numberResult(i.machine.Dial(string(address)))
 }
 
 // netAddress is net_address(id, which, out, len). The second argument selects the local, the remote or the listening
 // address. The call fails if the address is longer than len.
-func netAddress(i *Instance, stack []uint64) {
-	out, ok := i.memory.Read(uint32(stack[2]), uint32(stack[3]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
+func netAddress(i *Instance, stack []uint64, out []byte) uint64 {
 	address, errno := i.machine.Address(uint32(stack[0]), uint32(stack[1]))
 	if errno == 0 && len(address) > len(out) {
 		errno = abi.Invalid
 	}
 	copy(out, address)
-	stack[0] = numberResult(len(address), errno)
+	return numberResult(len(address), errno)
 }
 
 // netSend is net_send(connection, data, len).
-func netSend(i *Instance, stack []uint64) {
-	data, ok := i.memory.Read(uint32(stack[1]), uint32(stack[2]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
-	stack[0] = numberResult(i.machine.Send(uint32(stack[0]), data))
+func netSend(i *Instance, stack []uint64, data []byte) uint64 {
+	return numberResult(i.machine.Send(uint32(stack[0]), data))
 }
 
 // netReceive is net_recv(connection, data, len).
-func netReceive(i *Instance, stack []uint64) {
-	data, ok := i.memory.Read(uint32(stack[1]), uint32(stack[2]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
-	stack[0] = numberResult(i.machine.Receive(uint32(stack[0]), data))
+func netReceive(i *Instance, stack []uint64, data []byte) uint64 {
+	return numberResult(i.machine.Receive(uint32(stack[0]), data))
 }
 
 // diskCall is disk_call(op, handle, offset, name, len, data, len).
@@ -123,11 +105,6 @@ func diskCall(i *Instance, stack []uint64) {
 }
 
 // diskResult is disk_result(operation, data, len).
-func diskResult(i *Instance, stack []uint64) {
-	data, ok := i.memory.Read(uint32(stack[1]), uint32(stack[2]))
-	if !ok {
-		stack[0] = errnoResult(abi.Invalid)
-		return
-	}
-	stack[0] = uint64(i.machine.DiskResult(uint32(stack[0]), data))
+func diskResult(i *Instance, stack []uint64, data []byte) uint64 {
+	return uint64(i.machine.DiskResult(uint32(stack[0]), data))
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/commands/queues"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -23,7 +22,7 @@ import (
 
 // newStart returns the state of one start. client is of the metadata hosts.
 func (f *apiFlags) newStart(client *metadata.Client) *queues.Start {
-	identities := func(ctx context.Context) ([]*catalog.Identity, error) { return access.Identities(ctx, client) }
+	identities := func(ctx context.Context) ([]*catalog.Identity, error) { return metadata.Identities(ctx, client) }
 	return &queues.Start{HasAuth: f.Auth != "off", Identities: identities}
 }
 

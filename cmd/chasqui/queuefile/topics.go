@@ -180,24 +180,18 @@ func DescribeSubscription(attributes map[string]string, account string) Subscrip
 		strings.HasSuffix(one.Subscriber, ":"+account+":"+name) {
 		one.Subscriber = name
 	}
-	var redrive struct {
-		Target string `json:"deadLetterTargetArn"`
-	}
-	if json.Unmarshal([]byte(attributes["RedrivePolicy"]), &redrive) == nil {
-		one.DeadLetter = lastPart(redrive.Target)
-	}
+	one.DeadLetter = lastPart(consequence.DeadLetterARN(attributes["RedrivePolicy"]))
 	return one
 }
 
 // HasPassword reports whether the subscriber is a URL with a password. An exported URL has asterisks instead.
-func (s *Subscription) HasPassword() bool { return WithoutPassword(s.Subscriber) != s.Subscriber }
-
-// WithoutPassword returns a URL with asterisks in place of its password, as SNS shows it.
-func WithoutPassword(url string) string { return consequence.WithoutPassword(url) }
+func (s *Subscription) HasPassword() bool {
+	return consequence.WithoutPassword(s.Subscriber) != s.Subscriber
+}
 
 // Shown returns the declaration as DescribeSubscription gives it back for a topic of an account.
 func (s Subscription) Shown(account string) Subscription {
-	s.Subscriber = WithoutPassword(ownName(s.Subscriber, account))
+	s.Subscriber = consequence.WithoutPassword(ownName(s.Subscriber, account))
 	s.DeadLetter = s.DeadLetter[strings.LastIndexAny(s.DeadLetter, ":/")+1:]
 	if same(s.Filter, "{}") {
 		s.Filter = ""

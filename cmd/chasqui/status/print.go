@@ -138,7 +138,7 @@ func (r *Report) tables(size tableSize) string {
 	if len(r.Slots) > 0 {
 		fmt.Fprintln(table, "\nSLOT\tLEADER\tTERM\tPARTITIONS\tFOLLOWERS (LAG IN ENTRIES)")
 		for _, s := range r.Slots {
-			fmt.Fprintf(table, "%d\t%s\t%d\t%d\t%s\n", s.Slot, orNone(s.Leader), s.Term, s.Partitions, s.followers())
+			fmt.Fprintf(table, "%d\t%s\t%d\t%d\t%s\n", s.Slot, cmp.Or(s.Leader, "none"), s.Term, s.Partitions, s.followers())
 		}
 	}
 	if len(r.Cells) > 0 {
@@ -219,11 +219,4 @@ func healthy(yes bool) string {
 		return "healthy"
 	}
 	return "UNHEALTHY"
-}
-
-func orNone(text string) string {
-	if text == "" {
-		return "none"
-	}
-	return text
 }

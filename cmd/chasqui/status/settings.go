@@ -67,7 +67,7 @@ func (a accountSet) defectOf(text string, kind policy.Kind) error {
 func (c *Command) askSettings(host node.Host, service *metadata.Client, r *Report) {
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
 	defer cancel()
-	identities, err := access.Identities(ctx, service)
+	identities, err := metadata.Identities(ctx, service)
 	if err == nil {
 		accounts := accountSet{}
 		for _, identity := range identities {

@@ -101,7 +101,7 @@ func TestAStoredTrustPolicyWithADeletedUserCanBeSetAgain(t *testing.T) {
 		flags := access.AdminFlags{ClusterFlags: line.Status.ClusterFlags}
 		require.NoError(t, flags.Administrate(&cli.Global{Stderr: io.Discard},
 			func(ctx context.Context, a *access.Admin) error {
-				all, err := access.Identities(ctx, a.Client)
+				all, err := metadata.Identities(ctx, a.Client)
 				for _, i := range all {
 					trust += i.Trust.Policy
 				}

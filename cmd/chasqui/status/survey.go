@@ -197,7 +197,7 @@ func (h *surveyedHost) ask(ctx context.Context, admin *access.Admin, keyring *en
 
 // askPrograms finds the programs that have used a valid root key of any account.
 func (s *survey) askPrograms(ctx context.Context, admin *access.Admin) (found listing) {
-	identities, err := access.Identities(ctx, admin.Client)
+	identities, err := metadata.Identities(ctx, admin.Client)
 	if err != nil {
 		return listing{err: err}
 	}

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/frontend"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -84,11 +84,9 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, bool, erro
 	}
 	sources := map[string][]string{}
 	for _, record := range records {
-		var policy struct {
-			Target string `json:"deadLetterTargetArn"`
-		}
-		if json.Unmarshal([]byte(record.Attributes.RedrivePolicy), &policy) == nil { // otherwise it was removed meanwhile
-			target := policy.Target[strings.LastIndexByte(policy.Target, ':')+1:]
+		arn := consequence.DeadLetterARN(record.Attributes.RedrivePolicy)
+		if arn != "" { // otherwise it was removed meanwhile
+			target := arn[strings.LastIndexByte(arn, ':')+1:]
 			sources[target] = append(sources[target], record.Name)
 		}
 	}

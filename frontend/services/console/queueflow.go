@@ -9,6 +9,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/services/console/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -87,7 +88,7 @@ func (d *drawing) addPrograms(concern *diagnosis.Concern) error {
 func (d *drawing) addDeadLetters(sources []string) error {
 	deadLetters := func(c *queue.Change) uint64 { return c.DeadLetters }
 	var errs []error
-	if to, ok := queue.ParseARN(deadLetterARN(d.record.Attributes.RedrivePolicy)); ok {
+	if to, ok := queue.ParseARN(consequence.DeadLetterARN(d.record.Attributes.RedrivePolicy)); ok {
 		errs = append(errs, d.addQueue(&d.Out, "dead-letter queue", to.Name, deadLetters))
 	}
 	for _, name := range sources[:min(len(sources), edgesMax+1)] {

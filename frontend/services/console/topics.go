@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/consequence"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/console/diagnosis"
 	"chasqui/frontend/services/sns"
@@ -246,17 +247,9 @@ func subscriptionOf(record *catalog.Queue) (subscriptionView, error) {
 		Protocol: settings["Protocol"], Endpoint: withoutToken(settings["Endpoint"]),
 		Raw: settings["RawMessageDelivery"] == "true", Pending: settings["PendingConfirmation"] == "true",
 		Filter: settings["FilterPolicy"], OfBody: settings["FilterPolicyScope"] == "MessageBody",
-		DeadLetter: deadLetterARN(settings["RedrivePolicy"]), Problem: diagnosis.ReplayProblem(settings["ReplayPolicy"]),
+		DeadLetter: consequence.DeadLetterARN(settings["RedrivePolicy"]),
+		Problem:    diagnosis.ReplayProblem(settings["ReplayPolicy"]),
 	}, err
-}
-
-// deadLetterARN returns the target of a redrive policy, "" if there is no policy.
-func deadLetterARN(redrivePolicy string) string {
-	var parsed struct{ DeadLetterTargetARN string }
-	if json.Unmarshal([]byte(redrivePolicy), &parsed) != nil {
-		return ""
-	}
-	return parsed.DeadLetterTargetARN
 }
 
 // whyRefused returns why a queue will refuse the messages of a topic, or "".

@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/servicetest"
 	"chasqui/node/health"
+	"chasqui/node/nodetest"
 )
 
 const testAccount = frontendtest.Account
@@ -157,8 +158,8 @@ func TestADeadApplicationCostsNoMessage(t *testing.T) {
 		targets, err := push.ParseTargets([]string{"10.0.0.0/8"})
 		require.NoError(t, err)
 		host := w.Host
-		gone := &servicetest.Application{Ended: make(chan struct{}), Short: &w.Short}
-		close(gone.Ended)
+		gone := &servicetest.Application{PipeListener: nodetest.NewPipeListener("gone"), Short: &w.Short}
+		require.NoError(t, gone.Close())
 		host.External = gone
 		config := push.Config{Targets: targets, Draining: func() bool { return false }}
 		pusher := s.Installed.StartWorkers(host, config, w, s.ForServices().Records)

@@ -2,11 +2,9 @@ package servicetest
 
 import (
 	"context"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
-	"sync"
 	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +12,7 @@ import (
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/services/push"
 	"chasqui/node"
+	"chasqui/node/nodetest"
 )
 
 var _ push.Catalog = (*World)(nil)
@@ -21,48 +20,21 @@ var _ push.Catalog = (*World)(nil)
 // Application is an HTTP server that only pushers reach, over pipes. It has the address 10.0.0.1, whatever name is
 // asked for.
 type Application struct {
-	conns chan net.Conn
-	Ended chan struct{}
-	end   func()
+	*nodetest.PipeListener
 	Short *atomic.Bool
 }
 
-var (
-	_ node.ExternalDialer = (*Application)(nil)
-	_ net.Listener        = (*Application)(nil)
-)
+var _ node.ExternalDialer = (*Application)(nil)
 
-func (a *Application) Dial(_ context.Context, _ string, check func(netip.AddrPort) error) (net.Conn, error) {
+func (a *Application) Dial(ctx context.Context, _ string, check func(netip.AddrPort) error) (net.Conn, error) {
 	if err := check(netip.MustParseAddrPort("10.0.0.1:80")); err != nil {
 		return nil, err
 	}
 	if a.Short.Load() {
 		return nil, &net.OpError{Op: "dial", Source: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 7)}, Err: node.ErrLocalResource}
 	}
-	here, there := net.Pipe()
-	select {
-	case a.conns <- there:
-		return here, nil
-	case <-a.Ended:
-		return nil, io.ErrClosedPipe
-	}
+	return a.PipeListener.Dial(ctx, "")
 }
-
-func (a *Application) Accept() (net.Conn, error) {
-	select {
-	case conn := <-a.conns:
-		return conn, nil
-	case <-a.Ended:
-		return nil, net.ErrClosed
-	}
-}
-
-func (a *Application) Close() error {
-	a.end()
-	return nil
-}
-
-func (a *Application) Addr() net.Addr { return new(net.TCPAddr) }
 
 // PushTo starts an application, and a pusher that reaches it.
 func (s *Server) PushTo(w *World, handler http.HandlerFunc) *push.Pusher {
@@ -75,8 +47,7 @@ func (s *Server) PushTo(w *World, handler http.HandlerFunc) *push.Pusher {
 // PushWithin is PushTo with a pusher that may reach only some addresses.
 func (s *Server) PushWithin(w *World, targets push.Targets, handler http.HandlerFunc) *push.Pusher {
 	s.T.Helper()
-	a := &Application{conns: make(chan net.Conn), Ended: make(chan struct{}), Short: &w.Short}
-	a.end = sync.OnceFunc(func() { close(a.Ended) })
+	a := &Application{PipeListener: nodetest.NewPipeListener("10.0.0.1:80"), Short: &w.Short}
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(a) }() // returns ErrServerClosed
 	s.T.Cleanup(func() { require.NoError(s.T, server.Close()) })

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -112,10 +113,5 @@ func Message(of *catalog.Attributes, header http.Header, body []byte, region str
 }
 
 func containsFold(names []string, name string) bool {
-	for _, one := range names {
-		if strings.EqualFold(one, name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
 }

@@ -18,7 +18,6 @@ const state = {
 
 const SPAN_MIN = 20; // microseconds that the view shows at least
 const PAD = 0.02;
-const laneLeft = () => GUTTER;
 const laneWidth = () => Math.max(50, view.width - GUTTER - 8);
 const xOf = (t) => GUTTER + ((t - view.from) / (view.to - view.from)) * laneWidth();
 const tOf = (x) => view.from + ((x - GUTTER) / laneWidth()) * (view.to - view.from);

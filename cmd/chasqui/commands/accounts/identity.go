@@ -40,7 +40,7 @@ type identityFlags struct {
 func allIdentities(ctx context.Context, a *access.Admin) ([]*catalog.Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
-	return access.Identities(ctx, a.Client)
+	return metadata.Identities(ctx, a.Client)
 }
 
 // find returns the identity for which is returns true.

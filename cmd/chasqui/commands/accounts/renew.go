@@ -15,7 +15,6 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/services/topics"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -97,24 +96,14 @@ func recordsWithSecrets(ctx context.Context, a *access.Admin) (found []*catalog.
 	if err != nil {
 		return nil, err
 	}
-	shards := len(topology.ShardVersions)
-	for shard := min(1, shards); shard <= shards; shard++ { // 0 stands for a catalog without shards
-		var last metadata.QueueKey
-		for more := true; more; {
-			var records []*catalog.Queue
-			if records, more, err = a.Client.Records(ctx, shard, last); err != nil {
-				return nil, err
-			}
-			for _, record := range records {
-				last = metadata.QueueKey{Account: record.Account, Name: record.Name}
-				hasURL := record.Attributes.PushUrl != "" || record.SuspendedURLs.PushUrl != ""
-				if record.Attributes.Topic != "" || hasURL || len(secretsOf(record)) > 0 {
-					found = append(found, record)
-				}
-			}
+	err = a.Client.EachRecord(ctx, len(topology.ShardVersions), func(record *catalog.Queue) error {
+		hasURL := record.Attributes.PushUrl != "" || record.SuspendedURLs.PushUrl != ""
+		if record.Attributes.Topic != "" || hasURL || len(secretsOf(record)) > 0 {
+			found = append(found, record)
 		}
-	}
-	return found, nil
+		return nil
+	})
+	return found, err
 }
 
 // secretsOf returns the names of the secrets that a queue or a topic has.

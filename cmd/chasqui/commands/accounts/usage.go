@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -157,11 +158,7 @@ func (c *usageCommand) read(ctx context.Context, admin *access.Admin,
 
 // show prints a line for each action that was used.
 func (c *usageCommand) show(w io.Writer, used map[usageKey]*usage) error {
-	keys := make([]usageKey, 0, len(used))
-	for key := range used {
-		keys = append(keys, key)
-	}
-	slices.SortFunc(keys, func(a, b usageKey) int {
+	keys := slices.SortedFunc(maps.Keys(used), func(a, b usageKey) int {
 		return cmp.Or(cmp.Compare(a.hour, b.hour), cmp.Compare(a.payer, b.payer), cmp.Compare(a.name, b.name),
 			cmp.Compare(a.queue, b.queue), cmp.Compare(a.action, b.action))
 	})

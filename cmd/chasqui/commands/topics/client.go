@@ -10,7 +10,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/consequence"
 	"chasqui/metadata/catalog"
 )
 
@@ -84,7 +84,7 @@ func subscriptionMeant(ctx context.Context, c *access.Connection, topic, subscri
 	if err != nil {
 		return nil, err
 	}
-	subscriber = queuefile.WithoutPassword(subscriber) // as the service lists it
+	subscriber = consequence.WithoutPassword(subscriber) // as the service lists it
 	var found *Subscription
 	for i, one := range all {
 		matches := one.Subscriber == subscriber || one.name() == subscriber || !one.Pending && one.ARN == subscriber

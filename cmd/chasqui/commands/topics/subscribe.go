@@ -87,7 +87,7 @@ func (c *subscribeCommand) Run(g *cli.Global, t *Command) error {
 		fmt.Fprintf(g.Stderr, "warning: %s. To change individual settings, use chasqui topic set-subscription\n",
 			cli.Plain(warning))
 	}
-	one.Subscriber = queuefile.WithoutPassword(one.Subscriber) // the output may become the log of a deployment
+	one.Subscriber = consequence.WithoutPassword(one.Subscriber) // the output may become the log of a deployment
 	text := "subscribed " + one.name()
 	if one.Pending {
 		text += ", pending confirmation through the link that it receives"
@@ -258,7 +258,7 @@ func (one *Subscription) name() string {
 	if one.Protocol == QueueProtocol {
 		return access.QueueName(one.Subscriber)
 	}
-	return queuefile.WithoutPassword(one.Subscriber)
+	return consequence.WithoutPassword(one.Subscriber)
 }
 
 func (one *Subscription) row() []string {
