@@ -152,14 +152,24 @@ func TestMessagesThatTrickleInDoNotKeepASegmentEach(t *testing.T) {
 				require.Less(t, len(slices.Collect(s.stateSegments().All())), len(ids)*messages/3)
 
 				s.idleFor(120)
+				s.mu.Lock()
+				onDisk := uint64(messages - s.state.ResidentMessages(ids[0]))
+				s.mu.Unlock()
 				var want, got []uint64
 				for n := range uint64(messages) {
 					number, handle := s.receiveOne(t, ids[0])
 					want, got = append(want, n), append(got, number)
 					s.doAt(t, ids[0], queue.Command{Kind: queue.KindDelete, SettingsVersion: 1, Deletes: []queue.Handle{handle}})
 				}
-				if name == "delayed" { // a message that is in memory when it is due may overtake those on disk
+				switch name {
+				case "delayed": // a message that is in memory when it is due may overtake those on disk
 					slices.Sort(got)
+				case "tenants":
+					// A slot spills only until it is within its share, so the newest messages may have stayed in memory. A
+					// tenant's messages have no guaranteed order, and these may overtake those on disk. No others do.
+					fromMemory := slices.DeleteFunc(slices.Clone(got), func(n uint64) bool { return n < onDisk })
+					fromDisk := slices.DeleteFunc(got, func(n uint64) bool { return n >= onDisk })
+					got = append(fromDisk, fromMemory...)
 				}
 				require.Equal(t, want, got)
 			})
