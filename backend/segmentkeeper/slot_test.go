@@ -1,7 +1,6 @@
 package segmentkeeper
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"path"
@@ -16,12 +15,9 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/node"
-	"chasqui/node/level"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/raftgroup"
 	"chasqui/node/replication"
-	"chasqui/node/rpc"
-	"chasqui/node/wal"
 )
 
 var partition = queue.PartitionID{Queue: 1}
@@ -89,64 +85,18 @@ type testSnapshot struct {
 
 func (s testSnapshot) Store() error { return s.keeper.WriteForSnapshot(s.Segments()) }
 
-// startOn starts the hosts of a slot on their disks. The functions stop one host each. A host without a disk is down.
-// It must be called in a bubble of synctest: in real time, a busy machine would cause elections.
+// startOn starts the hosts of a slot on their disks, as raftgroup.Start does.
 func startOn(t *testing.T, disks []*memdisk.Disk,
 	adjust ...func(*replication.Config)) (slots []*testSlot, stop []func()) {
 	t.Helper()
-	const journalSegmentBytes = 1 << 20
-	network := new(nodetest.MemoryNetwork)
-	addresses := map[string]string{}
-	config := replication.DefaultConfig()
-	config.GroupID, config.Name, config.InitialLevel = 1, "slot-0", func() int { return level.Newest }
-	config.BatchBytesMax = journalSegmentBytes / 4
-	var begin []func()
-	for i := range disks {
-		id := fmt.Sprintf("backend-%d", i)
-		config.Members = append(config.Members, replication.Member{ID: id})
-		host := nodetest.MemoryHost(t, id, network)
-		host.Disk = disks[i]
-		listener, err := host.Network.Listen("127.0.0.1:0")
-		require.NoError(t, err)
-		addresses[id] = listener.Addr().String()
-		begin = append(begin, func() {
-			if disks[i] == nil {
-				require.NoError(t, listener.Close())
-				slots, stop = append(slots, nil), append(stop, nil)
-				return
-			}
-			limits := wal.DefaultConfig()
-			limits.SegmentBytes = journalSegmentBytes
-			journal, err := wal.Open(host, "journal", limits)
-			require.NoError(t, err)
-			server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
-			groups := replication.NewGroups(host, server, client, journal, "snapshots", func(id string) (string, bool) {
-				return addresses[id], true
-			})
-			host.Tasks.Go("serve", func(context.Context) { _ = server.Serve(listener) })
-			config := config
-			config.HostID, config.Preferred = id, i == 0
-			for _, change := range adjust {
-				change(&config)
-			}
-			s := startSlot(t, host, groups, config)
-			slots = append(slots, s)
-			stop = append(stop, sync.OnceFunc(func() {
-				s.tasks.Stop()
-				s.store.Close()
-				groups.Close()
-				client.Close()
-				server.Close()
-				require.NoError(t, journal.Close())
-				host.Tasks.Stop()
-			}))
-			t.Cleanup(stop[i])
-		})
+	start := func(host node.Host, groups *replication.Groups, config replication.Config) (*testSlot, func()) {
+		s := startSlot(t, host, groups, config)
+		return s, func() {
+			s.tasks.Stop()
+			s.store.Close()
+		}
 	}
-	for _, start := range begin {
-		start()
-	}
-	return slots, stop
+	return raftgroup.Start(t, disks, start, adjust...)
 }
 
 // startThree starts a slot on three hosts, and returns their replicas and disks.

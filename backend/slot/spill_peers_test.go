@@ -1,13 +1,10 @@
 package slot
 
 import (
-	"context"
 	"encoding/binary"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,12 +15,9 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
-	"chasqui/node/level"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/raftgroup"
 	"chasqui/node/replication"
-	"chasqui/node/rpc"
-	"chasqui/node/wal"
 )
 
 // startThree starts a slot on three hosts, and returns their replicas and disks.
@@ -34,66 +28,18 @@ func startThree(t *testing.T) (slots []*Slot, disks []*memdisk.Disk) {
 	return slots, disks
 }
 
-// startOn starts the hosts of a slot on their disks. The functions stop one host each. A host without a disk is down.
-// It must be called in a bubble of synctest: in real time, a busy machine would cause elections.
+// startOn starts the hosts of a slot on their disks, as raftgroup.Start does.
 func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Config)) (slots []*Slot, stop []func()) {
 	t.Helper()
-	const journalSegmentBytes = 1 << 20
-	network := new(nodetest.MemoryNetwork)
-	addresses := map[string]string{}
-	config := replication.DefaultConfig()
-	config.GroupID, config.Name, config.InitialLevel = 1, "slot-0", func() int { return level.Newest }
-	config.BatchBytesMax = journalSegmentBytes / 4
-	var begin []func()
-	for i := range disks {
-		id := fmt.Sprintf("backend-%d", i)
-		config.Members = append(config.Members, replication.Member{ID: id})
-		host := nodetest.MemoryHost(t, id, network)
-		host.Disk = disks[i]
-		listener, err := host.Network.Listen("127.0.0.1:0")
+	start := func(host node.Host, groups *replication.Groups, config replication.Config) (*Slot, func()) {
+		s, err := Start(
+			host, groups, 0, config, nil, nil,
+			Backlog{ResidentMax: 40, SegmentMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, Budget: budget.New(0)},
+		)
 		require.NoError(t, err)
-		addresses[id] = listener.Addr().String()
-		begin = append(begin, func() {
-			if disks[i] == nil {
-				require.NoError(t, listener.Close())
-				slots, stop = append(slots, nil), append(stop, nil)
-				return
-			}
-			limits := wal.DefaultConfig()
-			limits.SegmentBytes = journalSegmentBytes
-			journal, err := wal.Open(host, "journal", limits)
-			require.NoError(t, err)
-			server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
-			groups := replication.NewGroups(host, server, client, journal, "snapshots", func(id string) (string, bool) {
-				return addresses[id], true
-			})
-			host.Tasks.Go("serve", func(context.Context) { _ = server.Serve(listener) })
-			config := config
-			config.HostID, config.Preferred = id, i == 0
-			for _, change := range adjust {
-				change(&config)
-			}
-			s, err := Start(
-				host, groups, 0, config, nil, nil,
-				Backlog{ResidentMax: 40, SegmentMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, Budget: budget.New(0)},
-			)
-			require.NoError(t, err)
-			slots = append(slots, s)
-			stop = append(stop, sync.OnceFunc(func() {
-				s.Close()
-				groups.Close()
-				client.Close()
-				server.Close()
-				require.NoError(t, journal.Close())
-				host.Tasks.Stop()
-			}))
-			t.Cleanup(stop[i])
-		})
+		return s, s.Close
 	}
-	for _, start := range begin {
-		start()
-	}
-	return slots, stop
+	return raftgroup.Start(t, disks, start, adjust...)
 }
 
 // leaderOf waits until one of the slots leads, and returns its number.
