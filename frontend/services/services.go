@@ -69,7 +69,8 @@ func Install(f *extension.Frontend, config Config, subscriptions topics.Subscrip
 		frontend: f,
 	}
 	topicHooks := s.Topics.Extension()
-	s.Operator = operator.New(f, operator.Config{Topics: s.Topics, Subscriptions: topicHooks.MoveTargets, Caps: config.Caps})
+	ofOperator := operator.Config{Topics: s.Topics, Subscriptions: topicHooks.MoveTargets, Caps: config.Caps}
+	s.Operator = operator.New(f, ofOperator)
 
 	// The order decides which API gets a request that fits both, and which of two errors a client sees.
 	f.Register(sts.New(f, config.STS).Extension())
