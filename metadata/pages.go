@@ -18,7 +18,8 @@ func (c *Client) EachRecord(ctx context.Context, shards int, visit func(*catalog
 		for more := true; more; {
 			var records []*catalog.Queue
 			var err error
-			if records, more, err = c.Records(ctx, shard, last); err != nil {
+			records, more, err = c.Records(ctx, shard, last)
+			if err != nil {
 				return err
 			}
 			for _, record := range records {
@@ -42,7 +43,8 @@ func EachIdentityChange(ctx context.Context, feed IdentityFeed, after uint64, vi
 	for more := true; more; {
 		var changed []*catalog.Identity
 		var err error
-		if changed, more, err = feed.IdentityChanges(ctx, after); err != nil {
+		changed, more, err = feed.IdentityChanges(ctx, after)
+		if err != nil {
 			return err
 		}
 		for _, i := range changed {
