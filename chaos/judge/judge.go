@@ -23,14 +23,11 @@ import (
 	"chasqui/sim/report"
 )
 
-// The exit codes, for scripts; those of command chaos, and one more.
+// The exit codes of an examination without a verdict. [outcome.Verdict.ExitCode] has the others.
 const (
-	ExitUsage    = 1
-	ExitSafety   = 2
-	ExitLiveness = 3
-	ExitCrash    = 4
-	ExitUnable   = 5
-	ExitHarness  = 6
+	ExitUsage   = 1
+	ExitUnable  = 5
+	ExitHarness = 6
 )
 
 // Config says what is examined. Its fields are the flags of command judge, and errors name them as flags.
@@ -105,7 +102,7 @@ func (c *Config) examine(ctx context.Context, stdout io.Writer, x *examination, 
 	if err := c.show(stdout, x, kept); err != nil {
 		return ExitHarness, err
 	}
-	return exitOf(x.result.Verdict()), nil
+	return x.result.Verdict().ExitCode(), nil
 }
 
 // show keeps what an examination has shown and prints it.
@@ -240,16 +237,3 @@ func (c *Config) Replay() string {
 
 // quoted writes a word so that a shell takes it as it is.
 func quoted(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
-
-func exitOf(v outcome.Verdict) int {
-	switch v {
-	case outcome.Pass:
-		return 0
-	case outcome.Safety:
-		return ExitSafety
-	case outcome.Liveness:
-		return ExitLiveness
-	default:
-		return ExitCrash
-	}
-}

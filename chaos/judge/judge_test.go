@@ -112,11 +112,11 @@ func TestBrokenPromisesAreNamed(t *testing.T) {
 			require.NoError(t, err)
 			if c.rule == "" {
 				require.Empty(t, s.Broken)
-				require.Zero(t, exitOf(s.Verdict))
+				require.Zero(t, s.Verdict.ExitCode())
 				require.Contains(t, string(suite), `failures="0"`)
 				return
 			}
-			require.Equal(t, ExitSafety, exitOf(s.Verdict))
+			require.Equal(t, 2, s.Verdict.ExitCode())
 			require.Equal(t, c.rule, s.Broken[0].Rule)
 			require.Contains(t, text.String(), "VIOLATED: "+c.promise)
 			require.Contains(t, text.String(), "Client operations that show the first violation:\n    ")
@@ -140,7 +140,7 @@ func TestAServiceThatGivesUpDoesNotPass(t *testing.T) {
 			x, err := examine(t, &Config{Level: 1, Seed: 1}, &fake{mistake: mistake})
 			require.NoError(t, err)
 			s := x.summarise("", "")
-			require.Equal(t, ExitSafety, exitOf(s.Verdict))
+			require.Equal(t, 2, s.Verdict.ExitCode())
 			require.Equal(t, outcome.RuleRefused, s.Broken[0].Rule)
 			require.Contains(t, strings.Join(s.Broken[0].Found, "\n"), found)
 		})

@@ -22,13 +22,10 @@ import (
 	"chasqui/sim/report"
 )
 
-// The exit codes, for scripts; those of command sim.
+// The exit codes of a run without a verdict, as in command sim. [outcome.Verdict.ExitCode] has the others.
 const (
-	exitUsage    = 1
-	exitSafety   = 2
-	exitLiveness = 3
-	exitCrash    = 4
-	exitHarness  = 6
+	exitUsage   = 1
+	exitHarness = 6
 )
 
 // flags is the command line.
@@ -113,7 +110,7 @@ func (f *flags) run(ctx context.Context) (int, error) {
 	if result.Verdict() == outcome.Pass {
 		return 0, suite.Tidy(dir)
 	}
-	return exitOf(result.Verdict()), nil
+	return result.Verdict().ExitCode(), nil
 }
 
 // show keeps what a run has shown and prints it: its story if it failed, and the summary.
@@ -145,15 +142,4 @@ func (f *flags) replay(build suite.Build) string {
 		command += " RACE=1"
 	}
 	return command
-}
-
-func exitOf(v outcome.Verdict) int {
-	switch v {
-	case outcome.Safety:
-		return exitSafety
-	case outcome.Liveness:
-		return exitLiveness
-	default:
-		return exitCrash
-	}
 }

@@ -392,12 +392,7 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 
 // test runs the test that finds a bug.
 func (c *bugsCommand) test(bug bugs.Bug) (*hunted, error) {
-	work, err := os.MkdirTemp("", "chasqui-bugs-")
-	if err != nil {
-		return nil, fmt.Errorf("create a build directory: %w", err)
-	}
-	defer os.RemoveAll(work)
-	found, err := bugs.FoundByTest(c.Source, work, &bug)
+	found, err := inWorkDirectory(func(work string) (bool, error) { return bugs.FoundByTest(c.Source, work, &bug) })
 	return &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Test, Found: found, Shows: "a test"}, err
 }
 

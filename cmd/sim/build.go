@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -48,6 +49,16 @@ func (c *buildCommand) Run(cli *commands) (err error) {
 	}
 	defer cli.progress.announce(building(planted))()
 	return bugs.Build(c.Source, work, c.Out, planted...)
+}
+
+// inWorkDirectory calls use with a temporary directory for the files of a build, and then removes it.
+func inWorkDirectory[T any](use func(work string) (T, error)) (result T, err error) {
+	work, err := os.MkdirTemp("", "chasqui-build-")
+	if err != nil {
+		return result, fmt.Errorf("create a build directory: %w", err)
+	}
+	result, err = use(work)
+	return result, cmp.Or(err, os.RemoveAll(work))
 }
 
 // building returns the progress message for a build with some patches of package bugs.

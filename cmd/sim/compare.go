@@ -60,7 +60,7 @@ func (c *compareCommand) Run(cli *commands) (err error) {
 		fmt.Printf("saved in %s\n", folder)
 	}
 	for _, r := range results {
-		if code := exitOf(r.Verdict()); code != 0 {
+		if code := r.Verdict().ExitCode(); code != 0 {
 			return &exitError{code: code}
 		}
 	}

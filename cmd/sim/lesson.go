@@ -117,7 +117,7 @@ func (c *lessonCommand) show(cli *commands, lesson *lessons.Lesson, dir string) 
 	}
 	if whole.Verdict() != outcome.Pass {
 		return nil, &exitError{
-			exitOf(whole.Verdict()),
+			whole.Verdict().ExitCode(),
 			fmt.Sprintf(
 				"the run without the mistake also violated %s: see %s", strings.Join(whole.Rules(), ", "),
 				filepath.Join(dir, "whole"),
@@ -261,7 +261,7 @@ func (c *lessonCommand) look(
 		}
 		if result.Verdict() != outcome.Pass {
 			return nil, "", &exitError{
-				exitOf(result.Verdict()),
+				result.Verdict().ExitCode(),
 				fmt.Sprintf("the run violated %s: see %s", strings.Join(result.Rules(), ", "), dir),
 			}
 		}

@@ -43,16 +43,13 @@ type commands struct {
 	Playground playgroundCommand `cmd:"" help:"Generate a page on which you break a cluster in your browser."`
 }
 
-// The exit codes, for scripts.
+// The exit codes, for scripts, besides those of outcome.Verdict.ExitCode. A failed check counts as a violation.
 const (
-	exitUsage          = 1
-	exitSafety         = 2
-	exitLiveness       = 3
-	exitCrash          = 4
-	exitNondeterminism = 5
-	exitHarness        = 6
-	exitInconclusive   = 7
-	exitLowCoverage    = 8
+	exitUsage        = 1
+	exitSafety       = 2
+	exitHarness      = 6
+	exitInconclusive = 7
+	exitLowCoverage  = 8
 )
 
 // exitError ends the program with a code. Its message, if any, is printed.

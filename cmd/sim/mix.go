@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"time"
 
@@ -80,10 +79,5 @@ func (c *mixCommand) chosen() (chosen []bugs.Bug, err error) {
 	if len(chosen) > 0 {
 		return chosen, nil
 	}
-	work, err := os.MkdirTemp("", "chasqui-bugs-")
-	if err != nil {
-		return nil, fmt.Errorf("create a build directory: %w", err)
-	}
-	defer os.RemoveAll(work)
-	return bugs.Sample(c.Source, work, c.Bugs)
+	return inWorkDirectory(func(work string) ([]bugs.Bug, error) { return bugs.Sample(c.Source, work, c.Bugs) })
 }

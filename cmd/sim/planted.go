@@ -48,12 +48,7 @@ func (c *commands) loadWith(bug string) (program *loaded, stop func(), err error
 
 // sharedOn returns the bugs that the nightly program of a day has.
 func sharedOn(source string, day uint64) ([]bugs.Bug, error) {
-	work, err := os.MkdirTemp("", "chasqui-bugs-")
-	if err != nil {
-		return nil, fmt.Errorf("create a build directory: %w", err)
-	}
-	defer os.RemoveAll(work)
-	return bugs.SharedOn(source, work, day)
+	return inWorkDirectory(func(work string) ([]bugs.Bug, error) { return bugs.SharedOn(source, work, day) })
 }
 
 func includes(all []bugs.Bug, bug bugs.Bug) bool {

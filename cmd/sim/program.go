@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 
 	"chasqui/sim/bugs"
-	"chasqui/sim/outcome"
-	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
 )
 
@@ -93,32 +91,6 @@ func compile(path, cache string) (program *loaded, stop func(), err error) {
 	}
 	return &loaded{Program: compiled, hash: fmt.Sprintf("%x", sha256.Sum256(wasm))[:12], path: path,
 		source: bugs.SourceOf(wasm)}, stop, nil
-}
-
-// prepare finds what to run: a scenario, and the product, with a bug if there is one.
-func (c *commands) prepare(seed uint64, from, bug string) (s *scenario.Scenario, program *loaded,
-	stop func(), err error) {
-	if s, err = loadScenario(seed, from); err != nil {
-		return nil, nil, nil, err
-	}
-	program, stop, err = c.loadWith(bug)
-	return s, program, stop, err
-}
-
-// exitOf is the exit code of a verdict.
-func exitOf(v outcome.Verdict) int {
-	switch v {
-	case outcome.Safety:
-		return exitSafety
-	case outcome.Liveness:
-		return exitLiveness
-	case outcome.Crashed:
-		return exitCrash
-	case outcome.Nondeterminism:
-		return exitNondeterminism
-	default:
-		return 0
-	}
 }
 
 // stuck ends the process because a program never waits.

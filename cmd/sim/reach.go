@@ -69,7 +69,10 @@ func (c *reachCommand) Run(cli *commands) error {
 	if err != nil {
 		return err
 	}
-	profile, err := c.build(wasm)
+	fmt.Fprintln(os.Stderr, "building chasqui with coverage instrumentation ...")
+	profile, err := inWorkDirectory(func(work string) (*reach.Profile, error) {
+		return reach.Build(c.Source, work, wasm)
+	})
 	if err != nil {
 		return err
 	}
@@ -106,14 +109,4 @@ func (c *reachCommand) Run(cli *commands) error {
 	fmt.Printf("\nOpen %s in a browser: code that did not run is red. %s lists the functions of all packages.\n",
 		filepath.Join(c.Out, reach.PageFile), filepath.Join(c.Out, reach.FunctionsFile))
 	return verdict
-}
-
-func (c *reachCommand) build(wasm string) (*reach.Profile, error) {
-	work, err := os.MkdirTemp("", "chasqui-reach-")
-	if err != nil {
-		return nil, fmt.Errorf("create a build directory: %w", err)
-	}
-	fmt.Fprintln(os.Stderr, "building chasqui with coverage instrumentation ...")
-	profile, err := reach.Build(c.Source, work, wasm)
-	return profile, errors.Join(err, os.RemoveAll(work))
 }

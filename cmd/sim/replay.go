@@ -113,7 +113,7 @@ func (c *replayCommand) Run(cli *commands) error {
 		}
 		fmt.Printf("saved in %s\n", c.Keep)
 	}
-	if code := exitOf(result.Verdict()); code != 0 {
+	if code := result.Verdict().ExitCode(); code != 0 {
 		return &exitError{code: code}
 	}
 	return nil

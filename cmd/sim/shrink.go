@@ -27,7 +27,11 @@ func (*shrinkCommand) Help() string {
 
 // Run shrinks a failure.
 func (c *shrinkCommand) Run(cli *commands) error {
-	s, program, stop, err := cli.prepare(c.Seed, c.From, c.Bug)
+	s, err := loadScenario(c.Seed, c.From)
+	if err != nil {
+		return err
+	}
+	program, stop, err := cli.loadWith(c.Bug)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ type tally struct {
 // add counts a seed. replay is the command that replays it.
 func (t *tally) add(result *outcome.Result, replay string) {
 	verdict := result.Verdict()
-	t.code = max(t.code, exitOf(verdict))
+	t.code = max(t.code, verdict.ExitCode())
 	firstFailure := verdict != outcome.Pass && len(t.failures) == 0
 	if t.replay == "" || firstFailure {
 		t.replay = replay

@@ -29,6 +29,12 @@ const (
 	Inconclusive   Verdict = "inconclusive"   // no rule was broken, but faults have kept a workload from beginning
 )
 
+// ExitCode returns the exit code with which the commands sim, chaos and judge report a verdict.
+// It is 0 for Pass and Inconclusive.
+func (v Verdict) ExitCode() int {
+	return map[Verdict]int{Safety: 2, Liveness: 3, Crashed: 4, Nondeterminism: 5}[v]
+}
+
 // Rules that are judged while a run goes on, besides those of package linearizability.
 const (
 	RuleDrains     = "drains"
