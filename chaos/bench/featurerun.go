@@ -177,9 +177,7 @@ func (r *featureRun) flow(step string, connect connector) error {
 	var begun atomic.Int64
 	return r.consume(step, likeFlow, connect, func(c load.Client) (int, error) {
 		if begun.Add(featureBatch) <= int64(r.size) {
-			if _, err := load.Send(c); err != nil {
-				return 0, err
-			}
+			return roundTrip(c)
 		}
 		return load.ReceiveDelete(c)
 	})

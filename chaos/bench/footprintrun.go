@@ -98,9 +98,8 @@ func (r *footprintRun) note(name string, value float64, unit string, target floa
 // read returns a number from a file in /proc for each host.
 func (r *footprintRun) read(file, name string) (numbers []float64) {
 	for _, pid := range r.machines.PIDs() {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-		number, missing := numberAfter(append([]byte("\n"), text...), name)
-		if err = errors.Join(err, missing); err != nil && r.unread == nil {
+		number, err := procNumber(pid, file, name)
+		if err != nil && r.unread == nil {
 			r.unread = fmt.Errorf("a host has died: %w", err)
 		}
 		numbers = append(numbers, float64(number))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -70,9 +69,8 @@ func totalsOf(pids []int) (f figures, err error) {
 	used, err := processorTime(pids)
 	f[processor] = used.Seconds()
 	for _, pid := range pids {
-		text, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-		number, parseErr := numberAfter(text, "write_bytes:")
-		f[written], err = f[written]+float64(number), errors.Join(err, readErr, parseErr)
+		number, failed := procNumber(pid, "io", "write_bytes:")
+		f[written], err = f[written]+float64(number), errors.Join(err, failed)
 	}
 	return f, err
 }

@@ -11,27 +11,15 @@ import (
 )
 
 // processorTime returns the processor time that processes have taken since they were started.
-func processorTime(pids []int) (all time.Duration, err error) {
-	for _, pid := range pids {
-		processor, _, err := readProcess(pid)
-		if err != nil {
-			return 0, err
-		}
-		all += processor
-	}
-	return all, nil
+func processorTime(pids []int) (time.Duration, error) {
+	ticks, err := sumOfStat(pids, utimeField, stimeField)
+	return time.Duration(ticks) * clockTick, err
 }
 
 // residentBytes returns the memory that processes hold.
-func residentBytes(pids []int) (all int64, err error) {
-	for _, pid := range pids {
-		_, resident, err := readProcess(pid)
-		if err != nil {
-			return 0, err
-		}
-		all += resident
-	}
-	return all, nil
+func residentBytes(pids []int) (int64, error) {
+	pages, err := sumOfStat(pids, rssField)
+	return pages * int64(os.Getpagesize()), err
 }
 
 // processorShare returns how many processors are busy with processes while work goes on.
@@ -51,26 +39,38 @@ func processorShare(pids []int, work func() error) (float64, error) {
 // clockTick is the unit of processor times in /proc, the same on all of Linux's architectures.
 const clockTick = 10 * time.Millisecond
 
-// readProcess returns a process's processor time and the memory that it holds (proc(5)).
-func readProcess(pid int) (processor time.Duration, resident int64, err error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, 0, err
-	}
-	// The second field, the program's name in parentheses, may hold anything. utime, stime and rss are fields 14, 15
-	// and 24.
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	const first = 3
-	var numbers [3]int64
-	for i, field := range []int{14, 15, 24} {
-		if len(fields) <= field-first {
-			return 0, 0, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields)+first-1)
+// The numbers of fields of /proc/PID/stat (proc(5)).
+const utimeField, stimeField, rssField = 14, 15, 24
+
+// sumOfStat adds up some fields of /proc/PID/stat of all processes.
+func sumOfStat(pids []int, wanted ...int) (sum int64, err error) {
+	for _, pid := range pids {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if err != nil {
+			return 0, err
 		}
-		if numbers[i], err = strconv.ParseInt(string(fields[field-first]), 10, 64); err != nil {
-			return 0, 0, fmt.Errorf("/proc/%d/stat: %w", pid, err)
+		// The second field, the program's name in parentheses, may hold anything.
+		fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
+		const first = 3
+		for _, field := range wanted {
+			if len(fields) <= field-first {
+				return 0, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields)+first-1)
+			}
+			number, err := strconv.ParseInt(string(fields[field-first]), 10, 64)
+			if err != nil {
+				return 0, fmt.Errorf("/proc/%d/stat: %w", pid, err)
+			}
+			sum += number
 		}
 	}
-	return time.Duration(numbers[0]+numbers[1]) * clockTick, numbers[2] * int64(os.Getpagesize()), nil
+	return sum, nil
+}
+
+// procNumber returns the number after a name in a file of a process, such as "VmHWM:" in "status".
+func procNumber(pid int, file, name string) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	number, missing := numberAfter(append([]byte("\n"), text...), name)
+	return number, errors.Join(err, missing)
 }
 
 // usage is what some work has taken of processes.
@@ -90,9 +90,8 @@ func (c *usage) add(work, idle usage) {
 // usageOf calls work, and returns its cost.
 func usageOf(pids []int, work func()) (c usage, err error) {
 	read := func(pid int, file, name string) int64 {
-		text, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-		number, parseErr := numberAfter(text, name)
-		err = errors.Join(err, readErr, parseErr)
+		number, failed := procNumber(pid, file, name)
+		err = errors.Join(err, failed)
 		return number
 	}
 	written := map[int]int64{}

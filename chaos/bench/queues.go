@@ -44,7 +44,7 @@ func MeasureManyQueues(q ManyQueues, out, progress io.Writer) error {
 			return err
 		}
 		for _, p := range file.Processes {
-			_, resident, err := readProcess(p.PID)
+			resident, err := residentBytes([]int{p.PID})
 			if err != nil {
 				return fmt.Errorf("memory of %s: %w", p.ID, err)
 			}

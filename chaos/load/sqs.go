@@ -97,14 +97,20 @@ func (c *client) nextSend(due time.Time) (action string, request []byte) {
 
 // Send implements Client.
 func (c *client) Send(due time.Time) (int, error) {
-	body, err := c.call(c.nextSend(due))
+	action, request := c.nextSend(due)
+	return c.sendMessages(action, request, c.batch, `"MessageId"`)
+}
+
+// sendMessages sends a request with count messages. The response has the text accepted once for each stored message.
+func (c *connection) sendMessages(action string, request []byte, count int, accepted string) (int, error) {
+	body, err := c.call(action, request)
 	if err != nil {
 		return 0, err
 	}
-	if n := bytes.Count(body, []byte(`"MessageId"`)); n != c.batch {
-		return 0, fmt.Errorf("%d of %d messages were accepted: %.200s", n, c.batch, body)
+	if n := bytes.Count(body, []byte(accepted)); n != count {
+		return 0, fmt.Errorf("%d of %d messages were accepted: %.400s", n, count, body)
 	}
-	return c.batch, nil
+	return count, nil
 }
 
 // ReceiveDelete implements Client.

@@ -50,19 +50,7 @@ func (c *fifoClient) Send(due time.Time) (int, error) {
 		c.send = append(c.send, `"},`...)
 	}
 	c.send = append(bytes.TrimSuffix(c.send, []byte(",")), "]}"...)
-	return c.sendBatch("SendMessageBatch", c.send, `"MessageId"`)
-}
-
-// sendBatch sends a request with batchMax messages. The response has the text accepted once for each stored message.
-func (c *connection) sendBatch(action string, request []byte, accepted string) (int, error) {
-	body, err := c.call(action, request)
-	if err != nil {
-		return 0, err
-	}
-	if n := bytes.Count(body, []byte(accepted)); n != batchMax {
-		return 0, fmt.Errorf("%d of %d messages were accepted: %.400s", n, batchMax, body)
-	}
-	return batchMax, nil
+	return c.sendMessages("SendMessageBatch", c.send, batchMax, `"MessageId"`)
 }
 
 // QueryClient returns a client of a queue that uses the Query protocol.
@@ -90,7 +78,9 @@ type queryClient struct {
 }
 
 // Send implements Client. The bodies have no time.
-func (c *queryClient) Send(time.Time) (int, error) { return c.sendBatch("", c.send, "<MessageId>") }
+func (c *queryClient) Send(time.Time) (int, error) {
+	return c.sendMessages("", c.send, batchMax, "<MessageId>")
+}
 
 // ReceiveDelete implements Client.
 func (c *queryClient) ReceiveDelete(func(time.Time)) (int, error) {
@@ -146,7 +136,7 @@ func (c *publisher) Send(time.Time) (int, error) {
 		c.send = fmt.Appendf(c.send, "&%s.%d.MessageGroupId=%d&%[1]s.%[2]d.MessageDeduplicationId=%[4]s",
 			publishedList, i, group, id)
 	}
-	return c.sendBatch("", c.send, "<MessageId>")
+	return c.sendMessages("", c.send, batchMax, "<MessageId>")
 }
 
 // ReceiveDelete implements Client. A topic has no messages to receive.

@@ -195,7 +195,7 @@ func (a *active) eachPair(f func(one, other string)) {
 func beginCut(r *run, a *active) {
 	a.eachPair(func(one, other string) {
 		a.links = append(a.links, r.network.Link(one, other))
-		if a.Kind == scenario.Cut || a.Kind == scenario.ZoneOutage {
+		if a.Kind == scenario.Cut || a.Kind == scenario.ZoneOutage { // for NoPeer, each direction is a pair of its own
 			a.links = append(a.links, r.network.Link(other, one))
 		}
 	})
@@ -217,8 +217,6 @@ func liftCut(r *run, a *active) {
 		r.happen(a)
 	}
 }
-
-func beginNoPeer(r *run, a *active) { beginCut(r, a) } // each direction is a pair of its own
 
 func beginLag(r *run, a *active) {
 	a.eachPair(func(one, other string) {
@@ -267,8 +265,6 @@ func beginKill(r *run, a *active) {
 		r.kill(m, a)
 	}
 }
-
-func beginKillAll(r *run, a *active) { beginKill(r, a) }
 
 // beginKillZone ends processes, and keeps them from being started until the fault is lifted.
 func beginKillZone(r *run, a *active) {
