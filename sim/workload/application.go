@@ -166,7 +166,7 @@ func (a *application) statusOf(e *edge, taken, poison bool) (status int, answer 
 func marksOf(body []byte) map[string]attributeValue {
 	var c content
 	_ = json.Unmarshal(body, &c) // deliver reports a damaged body
-	token, _ := tokenOf(c.Text)
+	token, _ := TokenOf(c.Text)
 	return marks(token)
 }
 

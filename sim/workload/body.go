@@ -71,8 +71,8 @@ func narrowed(body string) string {
 	return bodyWith(parts[0], padding)
 }
 
-// tokenOf returns the token of a body; false if the body is not one that newBody has made.
-func tokenOf(body string) (string, bool) {
+// TokenOf returns the token of a body, which is what histories have of it; false if newBody has not made the body.
+func TokenOf(body string) (string, bool) {
 	token, rest, found := strings.Cut(body, " ")
 	if !found {
 		return "", false
@@ -83,9 +83,6 @@ func tokenOf(body string) (string, bool) {
 	}
 	return token, true
 }
-
-// TokenOf returns what histories have as the body of a message; false if no producer has made the body.
-func TokenOf(body string) (string, bool) { return tokenOf(body) }
 
 // BodiesIn returns the tokens of all bodies whose beginning is in some bytes.
 func BodiesIn(p []byte) []string {

@@ -16,15 +16,15 @@ func TestBodiesShowDamage(t *testing.T) {
 		require.True(t, utf8.ValidString(body))
 		require.LessOrEqual(t, len(body), max(bytes, len("producer-1/2.3")+10))
 		require.GreaterOrEqual(t, len(body), bytes-3)
-		token, ok := tokenOf(body)
+		token, ok := TokenOf(body)
 		require.True(t, ok)
 		require.Equal(t, "producer-1/2.3", token)
 		for i := range len(body) {
 			changed := []byte(body)
 			changed[i] ^= 1
-			_, ok := tokenOf(string(changed))
+			_, ok := TokenOf(string(changed))
 			require.False(t, ok, "byte %d of %q", i, body)
-			_, ok = tokenOf(body[:i])
+			_, ok = TokenOf(body[:i])
 			require.False(t, ok, "cut at %d of %q", i, body)
 		}
 	}
@@ -34,7 +34,7 @@ func TestBodiesShowDamage(t *testing.T) {
 	narrow := narrowed(first)
 	require.Contains(t, first, "\U0001F3D4")
 	require.NotContains(t, narrow, "\U0001F3D4")
-	token, ok := tokenOf(narrow)
+	token, ok := TokenOf(narrow)
 	require.True(t, ok)
 	require.Equal(t, "a", token)
 }

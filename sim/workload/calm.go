@@ -43,7 +43,7 @@ func (r *Run) SendCalmly(key func() *Key) {
 	for _, s := range r.sources {
 		s.producers = sendThere
 	}
-	r.sendOnceMore(key)
+	r.Park(key)
 	r.receiveOnceMore()
 }
 
@@ -60,9 +60,7 @@ func (r *Run) ChangeSourceKeys(wait time.Duration) (changes bool) {
 		r.startAt("rekeyer-"+s.To, s.to, true, func(t *thread) {
 			t.await(s.to)
 			t.env.Sleep(wait)
-			request := setAttributesRequest{QueueURL: t.url,
-				Attributes: map[string]string{"ChasquiSourceKey": sourceKeyID + ":another/" + sourceSecret}}
-			t.insist(func() reply { return t.call("SetQueueAttributes", request, 0, nil) })
+			t.set(t.url, "ChasquiSourceKey", sourceKeyID+":another/"+sourceSecret)
 		})
 	}
 	return changes

@@ -24,11 +24,7 @@ func newAsker(env Env, endpoint string, key *Key, queue string) asker {
 
 // ask reports whether a request certainly took effect once. answer may be nil.
 func (a asker) ask(action string, request any, wait time.Duration, answer any) bool {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return false
-	}
-	r := a.call(action, body, wait)
+	r := a.call(action, encode(request), wait)
 	return r.outcome == linearizability.OK && !r.doubtful && (answer == nil || json.Unmarshal(r.body, answer) == nil)
 }
 

@@ -69,7 +69,7 @@ func unpack(body string, attributes map[string]attributeValue) (token, topic str
 	}
 	var c content
 	err = json.Unmarshal([]byte(body), &c)
-	token, whole := tokenOf(c.Text)
+	token, whole := TokenOf(c.Text)
 	if err != nil || !whole || strings.Trim(c.Pad, "x") != "" || !maps.Equal(attributes, marks(token)) {
 		return "", "", fmt.Errorf("a message arrived that was not sent: %.200q with attributes %v", body, attributes)
 	}

@@ -6,11 +6,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
-	"time"
 )
-
-// deduplicationTime is how long a FIFO queue of SQS recognises a repeat.
-const deduplicationTime = 5 * time.Minute
 
 // regionElsewhere has the queues at the ends of ForwardEdges. Their URLs do not name it.
 const regionElsewhere = "eu-north-1"
@@ -76,7 +72,7 @@ func (r *Run) loseAnswer(e *edge, entries []sourceEntry) {
 // store stores a forwarded message, or returns the code of an error.
 func (a *application) store(env Env, e *edge, m *sendFields) (code string, senderFault bool) {
 	at, known := e.stored[m.MessageDeduplicationID]
-	if known && env.Now()-at < deduplicationTime {
+	if known && env.Now()-at < dedupWindow {
 		return "", false
 	}
 	// Two attempts with one deduplication id are one message, also if the first one is refused.

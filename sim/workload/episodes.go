@@ -168,11 +168,6 @@ func (e *episode) mayBeFIFO() {
 // named returns the name of one of the episode's queues.
 func (e *episode) named(role string) string { return e.queue.Name + "-" + role + e.suffix }
 
-// do repeats a request until it succeeds.
-func (e *episode) do(action string, request, answer any) bool {
-	return e.insist(func() reply { return e.call(action, request, 0, answer) })
-}
-
 // make creates a queue with attributes, which are names and values, and returns its URL.
 func (e *episode) make(role string, attributes ...string) string {
 	request := createRequest{QueueName: e.named(role), Attributes: pairs(attributes)}
@@ -195,10 +190,8 @@ func pairs(list []string) map[string]string {
 // remove deletes a queue. It reports whether the service has said that it has done all of it.
 func (e *episode) remove(url string) (whole bool) {
 	e.insist(func() reply {
-		r := e.call("DeleteQueue", queueRequest{QueueURL: url}, 0, nil)
-		if whole = r.outcome == linearizability.OK; r.code == noSuchQueue {
-			r.outcome = linearizability.OK
-		}
+		r := e.ensureDeleted(url)
+		whole = r.outcome == linearizability.OK && r.code != noSuchQueue
 		return r
 	})
 	return whole

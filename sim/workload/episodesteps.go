@@ -67,8 +67,7 @@ func (e *episode) missingDead() {
 		e.until("a message whose dead-letter queue is missing", func() bool { return len(e.peer(source)) > 0 })
 	}
 	dead = e.make("next")
-	e.do("SetQueueAttributes", setAttributesRequest{QueueURL: source,
-		Attributes: map[string]string{"RedrivePolicy": redrivePolicy(e.named("next"))}}, nil)
+	e.set(source, "RedrivePolicy", redrivePolicy(e.named("next")))
 	if gone {
 		e.expect("the dead letters that had no queue", bodies, func() []string {
 			e.peer(source)
@@ -200,7 +199,7 @@ func (e *episode) barredSubscriber() {
 		url, dead := e.make("subscriber"), e.make("dead", "Policy", policy)
 		subscribe(arn(e.named("subscriber")), "RedrivePolicy", `{"deadLetterTargetArn":"`+arn(e.named("dead"))+`"}`)
 		e.expect("a message that a policy has refused, in the dead-letter queue", publish(1), e.from(dead))
-		e.do("SetQueueAttributes", setAttributesRequest{QueueURL: url, Attributes: map[string]string{"Policy": policy}}, nil)
+		e.set(url, "Policy", policy)
 		e.expect("the messages that a new policy admits", publish(3), e.from(url))
 		return
 	}
@@ -331,9 +330,7 @@ func (e *episode) emptyCheck() {
 				continue
 			}
 			e.run.locked(func() { e.run.sources[way.To].pushes = pushes })
-			now := strconv.FormatInt(e.env.Time().Unix(), 10)
-			e.do("SetQueueAttributes", setAttributesRequest{QueueURL: e.url,
-				Attributes: map[string]string{"ChasquiSourceLook": now}}, nil)
+			e.set(e.url, "ChasquiSourceLook", strconv.FormatInt(e.env.Time().Unix(), 10))
 		}
 	}
 }

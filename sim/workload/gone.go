@@ -63,8 +63,7 @@ func (e *episode) goneServer() {
 		e.violation("%d messages in a row were pushed to a server that responds with 410", len(bodies))
 	}
 	e.run.locked(func() { server.back = true })
-	e.do("SetQueueAttributes", setAttributesRequest{QueueURL: url,
-		Attributes: map[string]string{changedAttribute: strconv.Itoa(retentionFirst)}}, nil)
+	e.set(url, changedAttribute, strconv.Itoa(retentionFirst))
 	e.patience += goneBackoff
 	e.until("the pushes to a server that had answered 410", func() bool {
 		e.env.Sleep(awaitPause)

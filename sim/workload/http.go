@@ -43,6 +43,8 @@ type connection struct {
 	webhook *webhook
 	// link is the path and the query of the next request, if that is a GET without a signature.
 	link string
+	// unsigned says that the only request is a form without a signature.
+	unsigned bool
 
 	addresses  []string
 	lookedUpAt time.Duration
@@ -157,6 +159,10 @@ const (
 func (c *connection) appendHeader(b []byte, e exchange) []byte {
 	if c.webhook != nil {
 		return c.webhook.appendHeader(b, c.endpoint, e, c.env.Time())
+	}
+	if c.unsigned {
+		return fmt.Appendf(b, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-www-form-urlencoded\r\n"+
+			"Content-Length: %d\r\nConnection: close\r\n\r\n", c.endpoint, len(e.body))
 	}
 	if c.link != "" {
 		b = fmt.Appendf(b, "GET %s HTTP/1.1\r\nHost: %s\r\n", c.link, c.endpoint)

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"time"
-
-	"chasqui/linearizability"
 )
 
 // The application has the transit engine of HashiCorp Vault, with two keys.
@@ -82,22 +80,13 @@ func (t *thread) tryKey() {
 		}
 	}
 	var made createAnswer
-	do := func(action string, request, answer any) bool {
-		return t.insist(func() reply {
-			r := t.call(action, request, 0, answer)
-			if r.code == noSuchQueue && action == "DeleteQueue" {
-				r.outcome = linearizability.OK
-			}
-			return r
-		})
-	}
 	create := createRequest{QueueName: TrialQueue, Attributes: map[string]string{"KmsMasterKeyId": TrialKeyName}}
-	if !do("CreateQueue", create, &made) {
+	if !t.do("CreateQueue", create, &made) {
 		return
 	}
 	mayReturn := t.wary
-	if do("SendMessage", sendRequest{QueueURL: made.QueueURL, sendFields: sendFields{MessageBody: "a trial"}}, nil) &&
-		do("DeleteQueue", queueRequest(made), nil) && !mayReturn {
+	if t.do("SendMessage", sendRequest{QueueURL: made.QueueURL, sendFields: sendFields{MessageBody: "a trial"}}, nil) &&
+		t.insist(func() reply { return t.ensureDeleted(made.QueueURL) }) && !mayReturn {
 		t.run.locked(func() { t.run.triedAt = t.env.Now() })
 	}
 }

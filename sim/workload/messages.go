@@ -199,7 +199,7 @@ func (t *thread) messagesOf(r *reply, answer *receiveAnswer) (messages []lineari
 	}
 	for i := range answer.Messages {
 		m := &answer.Messages[i]
-		token, whole := tokenOf(m.Body)
+		token, whole := TokenOf(m.Body)
 		if !whole {
 			token = m.Body
 		}

@@ -44,6 +44,25 @@ func (t *thread) insist(request func() reply) bool {
 	return false
 }
 
+// do is insist for an action of SQS. answer may be nil.
+func (t *thread) do(action string, request, answer any) bool {
+	return t.insist(func() reply { return t.call(action, request, 0, answer) })
+}
+
+// set insists on a new value for an attribute of a queue.
+func (t *thread) set(url, name, value string) {
+	t.do("SetQueueAttributes", setAttributesRequest{QueueURL: url, Attributes: map[string]string{name: value}}, nil)
+}
+
+// ensureDeleted tries to delete a queue. That the queue is gone already counts as a success, with the code noSuchQueue.
+func (t *thread) ensureDeleted(url string) reply {
+	r := t.call("DeleteQueue", queueRequest{QueueURL: url}, 0, nil)
+	if r.code == noSuchQueue {
+		r.outcome = linearizability.OK
+	}
+	return r
+}
+
 // insistAlone is insist for a change that must not happen once more later. After a try without an answer the thread
 // waits until that cannot arrive any more, and makes the change again.
 func (t *thread) insistAlone(request func() reply) bool {
@@ -155,7 +174,7 @@ func (o *owner) made() {
 func (o *owner) makeQueue() bool {
 	var answer createAnswer
 	request := createRequest{QueueName: o.Name, Attributes: o.queueAttributes(), Tags: o.firstTags()}
-	if !o.insist(func() reply { return o.call("CreateQueue", request, 0, &answer) }) {
+	if !o.do("CreateQueue", request, &answer) {
 		return false
 	}
 	o.thread.url = answer.QueueURL
@@ -270,14 +289,7 @@ func (o *owner) purge() {
 // deleteQueue deletes a queue that topics feed. From then on its messages are owed to their dead-letter queues.
 func (o *owner) deleteQueue() {
 	o.run.with(func(l *ledger.Ledger) { l.BeginChange(ledger.DeletedQueue, books(o.out)...) })
-	request := queueRequest{QueueURL: o.thread.url}
-	if o.insistAlone(func() reply {
-		r := o.call("DeleteQueue", request, 0, nil)
-		if r.code == noSuchQueue {
-			r.outcome = linearizability.OK
-		}
-		return r
-	}) {
+	if o.insistAlone(func() reply { return o.ensureDeleted(o.thread.url) }) {
 		o.run.with(func(l *ledger.Ledger) { l.EndChange(o.env.Now(), books(o.out)...) })
 	}
 }

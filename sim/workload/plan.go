@@ -404,28 +404,20 @@ func (a *Administrator) validate(p *Plan) error {
 	return shares(a.Delete, a.Again, a.Impatient)
 }
 
+func (p *Plan) hasOneKeeper(queue string) bool {
+	return len(without(p.Keepers, func(k *Keeper) bool { return k.Queue != queue })) == 1
+}
+
 // limitable reports whether a keeper of a queue can set its largest message, and know what holds.
 func (p *Plan) limitable(queue string) bool {
-	keepers := 0
-	for i := range p.Keepers {
-		if p.Keepers[i].Queue == queue {
-			keepers++
-		}
-	}
 	large := func(p Producer) bool { return p.Queue == queue && (p.Large > 0 || p.BodyBytesMax > limitLeast/2) }
-	return keepers == 1 && !p.queue(queue).Leaderless && !slices.ContainsFunc(p.Producers, large)
+	return p.hasOneKeeper(queue) && !p.queue(queue).Leaderless && !slices.ContainsFunc(p.Producers, large)
 }
 
 // pausable reports whether the keeper of a queue may pause it.
 func (p *Plan) pausable(queue string) bool {
-	keepers := 0
-	for i := range p.Keepers {
-		if p.Keepers[i].Queue == queue {
-			keepers++
-		}
-	}
 	q := p.queue(queue)
-	return keepers == 1 && !q.Leaderless && p.stays(q) && !p.administered(queue)
+	return p.hasOneKeeper(queue) && !q.Leaderless && p.stays(q) && !p.administered(queue)
 }
 
 // delayable reports whether keepers may change the delay of a queue, which then counts for the messages that wait.

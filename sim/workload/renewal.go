@@ -74,11 +74,8 @@ func (o *owner) repair() {
 	}
 	key := sourceKeyID + ":" + sourceSecret
 	var shown attributesAnswer // the operator may have typed "chasqui move" or "chasqui move back"
-	o.insist(func() reply {
-		request := getAttributesRequest{QueueURL: o.thread.url, AttributeNames: []string{"ChasquiSourceUrl",
-			"ChasquiPushFormat"}}
-		return o.call("GetQueueAttributes", request, 0, &shown)
-	})
+	o.do("GetQueueAttributes", getAttributesRequest{QueueURL: o.thread.url,
+		AttributeNames: []string{"ChasquiSourceUrl", "ChasquiPushFormat"}}, &shown)
 	if shown.Attributes["ChasquiPushFormat"] == "sqs" {
 		attributes["ChasquiPushKey"] = key
 	}
@@ -87,11 +84,10 @@ func (o *owner) repair() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
 		if name == webhookSecret || strings.HasSuffix(name, "Key") {
-			request := setAttributesRequest{QueueURL: o.thread.url, Attributes: map[string]string{name: attributes[name]}}
-			o.insist(func() reply { return o.call("SetQueueAttributes", request, 0, nil) })
+			o.set(o.thread.url, name, attributes[name])
 		}
 	}
-	o.insist(func() reply { return o.call("PurgeQueue", queueRequest{QueueURL: o.thread.url}, 0, nil) })
+	o.do("PurgeQueue", queueRequest{QueueURL: o.thread.url}, nil)
 }
 
 // SendAgain has each way in bring a message in each of its message groups.
@@ -113,8 +109,7 @@ func (r *Run) RepairPushes() {
 		if e.Signed && !e.from.book.Deleted() && !e.from.book.Unsaved() {
 			r.startAt("signer-"+e.From, e.from, true, func(t *thread) {
 				t.await(e.from)
-				request := setAttributesRequest{QueueURL: t.url, Attributes: map[string]string{"ChasquiPushSecret": standardSecret}}
-				t.insist(func() reply { return t.call("SetQueueAttributes", request, 0, nil) })
+				t.set(t.url, "ChasquiPushSecret", standardSecret)
 			})
 		}
 	}

@@ -189,10 +189,8 @@ func Start(options Options) (*Run, error) {
 		})
 	}
 	for i := range plan.Keepers {
-		k := keeper{Keeper: &plan.Keepers[i], number: i, alone: true, late: make(map[int]bool)}
-		for j := range plan.Keepers {
-			k.alone = k.alone && (i == j || plan.Keepers[j].Queue != k.Queue)
-		}
+		k := keeper{Keeper: &plan.Keepers[i], number: i, late: make(map[int]bool)}
+		k.alone = plan.hasOneKeeper(k.Queue)
 		if k.Limits || k.Pause > 0 {
 			r.begins(&r.producers) // it sends messages, or keeps consumers from them
 		}

@@ -60,7 +60,7 @@ func (t *thread) schedule(e *edge) bool {
 	when := attributeValue{DataType: "String", StringValue: fmt.Sprintf("tick-%d; @every %v", e.number, e.period())}
 	request := sendRequest{QueueURL: t.url, sendFields: sendFields{MessageBody: newContent(t, token, "", 0),
 		MessageAttributes: map[string]attributeValue{"ChasquiSchedule": when}}}
-	return t.insist(func() reply { return t.call("SendMessage", request, 0, nil) })
+	return t.do("SendMessage", request, nil)
 }
 
 // awaitTicks ends when the schedule has gone on after the end of production, or should have.

@@ -107,6 +107,17 @@ func CallSTS(env Env, name, endpoint string, key *Key, form url.Values) ([]byte,
 	return c.once(key, form.Get("Action"), []byte(form.Encode()), 0)
 }
 
+// Post sends a form without a signature on a connection of its own, and returns the status and the body of the answer.
+// name selects its stream of random numbers. After an error it is not known whether the request was carried out.
+func Post(env Env, name, endpoint, form string) (status int, body []byte, err error) {
+	c := &connection{env: env, random: randomNow(env, name), endpoint: endpoint, unsigned: true}
+	defer c.close()
+	if _, err := c.open(); err != nil {
+		return 0, nil, err
+	}
+	return c.do(exchange{body: []byte(form)})
+}
+
 // once makes the only request of a client.
 func (c *client) once(key *Key, action string, body []byte, wait time.Duration) ([]byte, error) {
 	c.key = key

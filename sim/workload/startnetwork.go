@@ -155,10 +155,7 @@ const KeptFor = 3 * day
 
 // Park has each way in bring one more message, after the run has drained and ended. No consumer runs, so the messages
 // stay in their queues while the cluster sleeps. They are all sent when Running returns 0.
-func (r *Run) Park(key func() *Key) { r.sendOnceMore(key) }
-
-// sendOnceMore has each way in bring one more message, after the run has drained and ended.
-func (r *Run) sendOnceMore(key func() *Key) {
+func (r *Run) Park(key func() *Key) {
 	r.options.Key = key
 	r.locked(func() {
 		r.endsOnArrival, r.restored, r.now = true, true, draining

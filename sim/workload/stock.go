@@ -3,7 +3,6 @@ package workload
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -137,10 +136,8 @@ func (s *Stock) until(q *trackedQueue, action string, request, answer any) (doub
 
 // create makes a queue. settings are names and values by turns.
 func (s *Stock) create(name string, settings ...string) (url string) {
-	attributes := map[string]string{"MessageRetentionPeriod": trackedRetention}
-	for pair := range slices.Chunk(settings, 2) {
-		attributes[pair[0]] = pair[1]
-	}
+	attributes := pairs(settings)
+	attributes["MessageRetentionPeriod"] = trackedRetention
 	var created createAnswer
 	s.until(nil, "CreateQueue", createRequest{QueueName: s.prefix + name, Attributes: attributes}, &created)
 	return created.QueueURL
@@ -307,9 +304,6 @@ func DeleteQueue(env Env, endpoint string, key *Key, path string) error {
 		_, err := c.once(key, "DeleteTopic", topicForm("DeleteTopic", []string{"TopicArn", topicARN(name)}), 0)
 		return err
 	}
-	body, err := json.Marshal(queueRequest{QueueURL: "/" + path})
-	if err == nil {
-		_, err = c.once(key, "DeleteQueue", body, 0)
-	}
+	_, err := c.once(key, "DeleteQueue", encode(queueRequest{QueueURL: "/" + path}), 0)
 	return err
 }

@@ -35,27 +35,33 @@ func (c *Cluster) ScrapePath(m *Member, path string) (Metrics, error) {
 
 // AskAdmin reads a page at a host's address for health and metrics. Each status but 200 is an error.
 func (c *Cluster) AskAdmin(m *Member, path string) ([]byte, error) {
-	conn, err := c.Operator.Dial(m.Spec.Admin(), AskTimeout)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	if err := conn.SetDeadline(c.Operator.Time().Add(AskTimeout)); err != nil {
-		return nil, err
-	}
-	if _, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: "+m.Spec.Admin()+
-		"\r\nConnection: close\r\n\r\n"); err != nil {
-		return nil, err
-	}
-	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		return nil, err
-	}
-	page, err := io.ReadAll(answer.Body)
+	request := "GET " + path + " HTTP/1.1\r\nHost: " + m.Spec.Admin() + "\r\nConnection: close\r\n\r\n"
+	answer, page, err := c.RequestAdmin(m, request, AskTimeout)
 	if err == nil && answer.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s responds with %s: %s", m.Spec.Name, answer.Status, Excerpt(string(page)))
 	}
 	return page, err
+}
+
+// RequestAdmin sends an HTTP request to that address on a new connection, and returns the response and its body.
+func (c *Cluster) RequestAdmin(m *Member, request string, timeout time.Duration) (*http.Response, []byte, error) {
+	conn, err := c.Operator.Dial(m.Spec.Admin(), AskTimeout)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer conn.Close()
+	if err := conn.SetDeadline(c.Operator.Time().Add(timeout)); err != nil {
+		return nil, nil, err
+	}
+	if _, err := io.WriteString(conn, request); err != nil {
+		return nil, nil, err
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	body, err := io.ReadAll(answer.Body)
+	return answer, body, err
 }
 
 // Sum adds up the values of a metric, of all lines whose labels have these values, one after the other.

@@ -108,24 +108,9 @@ func (w *replays) removeSome() {
 
 // takeAll repeats a take until none of its messages is left.
 func (w *replays) takeAll(request map[string]any, chosen []scannedMessage) {
-	for len(chosen) > 0 {
-		var addresses []string
-		for _, m := range chosen {
-			addresses = append(addresses, m.Address)
-		}
-		request["addresses"] = addresses
-		var taken struct{ Outcomes []struct{ Status string } }
-		if w.inspect("ChasquiTakeMessages", w.from, request, &taken) != nil {
-			continue
-		}
-		var open []scannedMessage
-		for i, outcome := range taken.Outcomes {
-			if outcome.Status != "done" && outcome.Status != "gone" {
-				open = append(open, chosen[i])
-			}
-		}
-		chosen = open
-	}
+	w.takeUntil(request, chosen, func(_ *scannedMessage, status string, _ bool) bool {
+		return status == "done" || status == "gone"
+	})
 }
 
 // scanKept checks the kept messages, and returns them in the order in which they were in their queue.

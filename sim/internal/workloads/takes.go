@@ -298,29 +298,39 @@ func (w *takes) take(request map[string]any, chosen []scannedMessage, fate taken
 		}
 	}
 
+	w.takeUntil(request, chosen, func(m *scannedMessage, status string, mayHaveBegun bool) bool {
+		switch {
+		case status == "gone" && w.fromLog && w.followLoaded(m):
+			return false
+		case status == "done", mayHaveBegun && (status == "gone" || status == "skipped"): // skipped: it is moving
+			w.Checked[ruleTaken]++
+		case status == "gone" || status == "skipped":
+			w.Violate(ruleTaken, fmt.Sprintf("message %s waits in %s, but its take says %q", m.ID, w.from, status))
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// takeUntil repeats a take for the messages whose status is not final. mayHaveBegun is true if an earlier attempt may
+// have had an effect.
+func (w *takes) takeUntil(request map[string]any, chosen []scannedMessage,
+	isFinal func(m *scannedMessage, status string, mayHaveBegun bool) bool) {
 	for mayHaveBegun := false; len(chosen) > 0; mayHaveBegun = true {
 		var addresses []string
 		for _, m := range chosen {
 			addresses = append(addresses, m.Address)
 		}
 		request["addresses"] = addresses
-		var taken struct {
-			Outcomes []struct{ Status, Reason string }
-		}
+		var taken struct{ Outcomes []struct{ Status string } }
 		if w.inspect("ChasquiTakeMessages", w.from, request, &taken) != nil {
 			continue
 		}
 		mayHaveBegun = mayHaveBegun || w.repeated
 		var open []scannedMessage
 		for i, outcome := range taken.Outcomes {
-			switch status := outcome.Status; {
-			case status == "gone" && w.fromLog && w.followLoaded(&chosen[i]):
-				open = append(open, chosen[i])
-			case status == "done", mayHaveBegun && (status == "gone" || status == "skipped"): // skipped: it is moving
-				w.Checked[ruleTaken]++
-			case status == "gone" || status == "skipped":
-				w.Violate(ruleTaken, fmt.Sprintf("message %s waits in %s, but its take says %q", chosen[i].ID, w.from, status))
-			default:
+			if !isFinal(&chosen[i], outcome.Status, mayHaveBegun) {
 				open = append(open, chosen[i])
 			}
 		}

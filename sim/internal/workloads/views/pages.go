@@ -1,13 +1,11 @@
 package views
 
 import (
-	"bufio"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -40,25 +38,10 @@ type browser struct {
 
 // request returns an answer and its body, or nil if none comes. header has whole lines.
 func (b *browser) request(method, path, header, body string) (*http.Response, []byte) {
-	address := b.at.Spec.Admin()
-	conn, err := b.Operator.Dial(address, cluster.AskTimeout)
-	if err != nil {
-		return nil, nil
-	}
-	defer conn.Close()
-	if conn.SetDeadline(b.Operator.Time().Add(pageTimeout)) != nil {
-		return nil, nil
-	}
-	if _, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: %s\r\nOrigin: http://%[3]s\r\nChasqui-Console: 1\r\n"+
-		"Cookie: %s\r\nConnection: close\r\nContent-Length: %d\r\n%s\r\n%s", method, path, address, b.cookie, len(body),
-		header, body); err != nil {
-		return nil, nil
-	}
-	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		return nil, nil
-	}
-	text, err := io.ReadAll(answer.Body)
+	request := fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\nOrigin: http://%[3]s\r\nChasqui-Console: 1\r\n"+
+		"Cookie: %s\r\nConnection: close\r\nContent-Length: %d\r\n%s\r\n%s",
+		method, path, b.at.Spec.Admin(), b.cookie, len(body), header, body)
+	answer, text, err := b.Cluster.RequestAdmin(b.at, request, pageTimeout)
 	if err != nil {
 		return nil, nil
 	}
