@@ -121,7 +121,7 @@ func Run(args []string, stdout, stderr io.Writer, exit func(int), options ...kon
 	if isServer(command) && waitsForRoom(command.Name, &line) {
 		line.Restarter = restarter
 	}
-	err = ctx.Run(&line.Global)
+	err = line.Execute(ctx)
 	if errors.Is(err, daemon.ErrStoppedWaiting) {
 		return nil
 	}

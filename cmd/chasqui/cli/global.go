@@ -14,6 +14,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/alecthomas/kong"
 	"golang.org/x/term"
 
 	"chasqui/node"
@@ -98,7 +99,12 @@ func (g *Global) confirm(output, effect, question, declined string) error {
 	if !g.CanAsk() || output == "json" { // a script may have a terminal too
 		return Misused("%s; add --yes to confirm", effect)
 	}
-	yes, err := g.Ask(effect + ". " + question + " [y/N] ")
+	return g.Insist(effect+". "+question, declined)
+}
+
+// Insist asks a question whose answer must be yes. After any other it returns an error with the text declined.
+func (g *Global) Insist(question, declined string) error {
+	yes, err := g.Ask(question + " [y/N] ")
 	if err == nil && !yes {
 		err = errors.New(declined)
 	}
@@ -111,4 +117,19 @@ func isTerminal(stream any) bool {
 	}
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+// Execute runs the selected command. If its method Run takes a context, that context comes from UntilSignal. A command
+// that first waits for input calls UntilSignal itself, so that until then Ctrl-C ends the process.
+func (g *Global) Execute(selected *kong.Context) error {
+	release := func() {}
+	defer func() { release() }()
+	err := selected.BindToProvider(func() (ctx context.Context) {
+		ctx, release = UntilSignal()
+		return ctx
+	})
+	if err != nil {
+		return err
+	}
+	return selected.Run(g)
 }

@@ -101,3 +101,8 @@ func Printable(text string) string {
 	}
 	return text
 }
+
+// Say prints the result of a command: a value as JSON, or else a line of text.
+func (g *Global) Say(form string, value any, text string) error {
+	return Show(g.Stdout, form, value, nil, [][]string{{text}})
+}

@@ -109,7 +109,7 @@ func (c *backupCommand) Run(g *cli.Global) error {
 			if isOnDiskOf(c.Data, c.To) {
 				fmt.Fprintln(g.Stderr, sameDiskWarning(c.To))
 			}
-			if err := cli.Show(g.Stdout, c.Output, made, nil, [][]string{{saved(made, c.To)}}); err != nil || made.Lacks == nil {
+			if err := g.Say(c.Output, made, saved(made, c.To)); err != nil || made.Lacks == nil {
 				return err
 			}
 			return cli.Incomplete("%w", made.Lacks)
@@ -190,7 +190,7 @@ func identify(admin *access.Admin) (machine string, isTiebreaker bool) {
 
 func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) error {
 	if done.LeftTo != "" {
-		return cli.Show(g.Stdout, c.Output, done, nil, [][]string{{"a tiebreaker leaves backups to " + done.LeftTo}})
+		return g.Say(c.Output, done, "a tiebreaker leaves backups to "+done.LeftTo)
 	}
 	rows := [][]string{{"no backup is due before " + done.Next.Format(time.RFC3339)}}
 	if done.Manifest != nil {

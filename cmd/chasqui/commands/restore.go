@@ -165,11 +165,11 @@ func (c *restoreCommand) show(g *cli.Global, done *backup.RestoreResult) error {
 		"waiting for the source stay blocked until you set that attribute, either to the URL or to an empty value")
 	say(done.Unfed, "no longer gets messages; they are kept until you subscribe it again")
 	text := fmt.Sprintf("restored %s in %s", cli.Count(done.Messages, "message"), cli.Count(done.Queues, "queue"))
-	if err := cli.Show(g.Stdout, c.Output, map[string]any{
+	if err := g.Say(c.Output, map[string]any{
 		"messages": done.Messages, "queues": done.Queues, "identities": done.Identities, "failures": done.Failures,
 		"emptied": done.Emptied, "unpushed": done.Unpushed, "unfed": done.Unfed, "ended": done.Ended,
 		"prolonged": done.Prolonged, "unfetched": done.Unfetched,
-	}, nil, [][]string{{text}}); err != nil || len(done.Failures) == 0 {
+	}, text); err != nil || len(done.Failures) == 0 {
 		return err
 	}
 	sayFailures(g, done.Failures)

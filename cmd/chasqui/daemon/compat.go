@@ -43,10 +43,7 @@ const elasticMQRegion = "elasticmq"
 
 // isGiven reports whether a flag has its value from the command line, a variable or the file of --config.
 func isGiven(selected *kong.Context, name string) bool {
-	if slices.ContainsFunc(selected.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == name }) {
-		return true
-	}
-	return slices.ContainsFunc(selected.Flags(), func(flag *kong.Flag) bool {
+	return isChosen(selected, name) || slices.ContainsFunc(selected.Flags(), func(flag *kong.Flag) bool {
 		return flag.Name == name && slices.ContainsFunc(flag.Envs, func(env string) bool { return os.Getenv(env) != "" })
 	})
 }

@@ -33,7 +33,7 @@ func RunCommand(t *testing.T, command string) string {
 	require.NoError(t, err)
 	ctx, err := parser.Parse(args)
 	if err == nil {
-		err = ctx.Run(&line.Global)
+		err = line.Execute(ctx)
 	}
 	return transcript(out.String(), errors.String(), err)
 }

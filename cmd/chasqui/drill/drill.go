@@ -159,7 +159,7 @@ func (d *Drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 		return nil, err
 	}
 	selected, err := parser.Parse(args)
-	return func() error { return selected.Run(&line.Global) }, err
+	return func() error { return line.Execute(selected) }, err
 }
 
 // Run runs a command that must succeed, and returns all that it prints.

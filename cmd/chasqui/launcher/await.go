@@ -37,17 +37,12 @@ func awaitSlots(ctx context.Context, host node.Host, file *localcluster.File) bo
 	client := rpc.NewClient(host, rpc.DefaultConfig())
 	defer client.Close()
 	service := metadata.NewClient(host, client, metadata.At(file.Addresses(localcluster.Metadata)...))
-	for {
-		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
-		topology, err := service.Topology(probeCtx)
-		cancel()
-		if err == nil && allServe(topology, file.CellCount()) {
-			return true
-		}
-		if node.Wait(ctx, host.Clock, probePause) != nil {
-			return false
-		}
-	}
+	return Await(ctx, host, func() bool {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		topology, err := service.Topology(ctx)
+		return err == nil && allServe(topology, file.CellCount())
+	})
 }
 
 // allServe reports whether a number of cells can take queues. A topology has no slots of a cell that is not founded.
@@ -63,19 +58,14 @@ func allServe(topology *metadata.Topology, cells int) bool {
 func AwaitEndpoint(ctx context.Context, host node.Host, address string, encrypted bool, trusted proxyheader.Trusted,
 	logs string) bool {
 	started, hinted := host.Clock.Now(), false
-	for {
-		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
-		err := balancer.Probe(probeCtx, host.Network, address, encrypted, trusted)
-		cancel()
-		if err == nil {
-			return true
-		}
-		if !hinted && node.Since(host.Clock, started) > hintAfter {
+	return Await(ctx, host, func() bool {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		err := balancer.Probe(ctx, host.Network, address, encrypted, trusted)
+		if err != nil && !hinted && node.Since(host.Clock, started) > hintAfter {
 			hinted = true
 			host.Log.Warn("the endpoint does not respond yet; see the logs", "logs", logs, "error", err)
 		}
-		if node.Wait(ctx, host.Clock, probePause) != nil {
-			return false
-		}
-	}
+		return err == nil
+	})
 }

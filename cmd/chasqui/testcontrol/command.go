@@ -70,7 +70,7 @@ func (c *advanceCommand) Run(g *cli.Global, test *Command) error {
 	ahead := time.Duration(result.AheadSeconds * float64(time.Second)).Round(time.Millisecond)
 	text := fmt.Sprintf("the time of the queues is %s, %s ahead", cli.TimeFor(g.Stdout, result.Now),
 		cli.ShortDuration(ahead))
-	return cli.Show(g.Stdout, test.Output, result, nil, [][]string{{text}})
+	return g.Say(test.Output, result, text)
 }
 
 type resetCommand struct{}
@@ -91,7 +91,7 @@ func (*resetCommand) Run(g *cli.Global, test *Command) error {
 	if err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, test.Output, result, nil, [][]string{{"reset " + test.Endpoint}})
+	return g.Say(test.Output, result, "reset "+test.Endpoint)
 }
 
 // post sends a signed request. It does not retry, because a second advance would add to the first.

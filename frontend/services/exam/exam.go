@@ -534,10 +534,13 @@ func (e *Exam) Extended(c Call, handle string, timeout time.Duration, done bool)
 func (e *Exam) record(c Call, happened event, handle string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s := e.subjectOf(c.Queue)
-	if s == nil {
-		return
+	if s := e.subjectOf(c.Queue); s != nil {
+		s.record(c, happened, handle)
 	}
+}
+
+// record adds an event about the message of a handle, if the exam has seen the handle.
+func (s *subject) record(c Call, happened event, handle string) {
 	if d, known := s.deliveries[handle]; known {
 		happened.at, happened.action, happened.request = c.At, c.Action, c.Request
 		happened.message, happened.receive = d.message, d.receive
@@ -545,16 +548,9 @@ func (e *Exam) record(c Call, happened event, handle string) {
 	}
 }
 
-// note records something without details about the message of a handle, if the exam has seen the handle.
+// note records something without details about the message of a handle.
 func (s *subject) note(c Call, happened what, handle string) {
-	if d, known := s.deliveries[handle]; known {
-		s.events = append(
-			s.events,
-			event{
-				at: c.At, what: happened, message: d.message, action: c.Action, request: c.Request, receive: d.receive,
-			},
-		)
-	}
+	s.record(c, event{what: happened}, handle)
 }
 
 // lifeOf returns what is remembered of a message.

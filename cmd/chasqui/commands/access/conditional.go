@@ -44,10 +44,7 @@ func (u Unchanged) InSQS(o *sqs.Options) {
 // Change sets attributes of a queue. Error: ErrChanged.
 func (c *Connection) Change(ctx context.Context, url string, attributes map[string]string, u Unchanged) error {
 	_, err := c.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: &url, Attributes: attributes}, u.InSQS)
-	if err != nil {
-		return c.Explain("change queue "+QueueName(url), err)
-	}
-	return nil
+	return c.Explain("change queue "+QueueName(url), err)
 }
 
 // conflictsMax bounds the attempts of RetryConflicts. Each conflict means that another change has succeeded, so this

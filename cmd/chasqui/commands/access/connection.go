@@ -129,8 +129,12 @@ var advice = map[string]string{
 // ErrDeletedRecently means that a queue cannot be created yet.
 var ErrDeletedRecently = errors.New("try again when the name of the deleted queue is free")
 
-// Explain says in one line what went wrong with a request about something, and what can be done.
+// Explain says in one line what went wrong with a request about something, and what can be done. It returns nil
+// if err is nil.
 func (c *Connection) Explain(what string, err error) error {
+	if err == nil {
+		return nil
+	}
 	var api smithy.APIError
 	status := 0
 	if answer, ok := errors.AsType[*smithyhttp.ResponseError](err); ok {

@@ -80,17 +80,14 @@ func (f *Facts) QueueTags(ctx context.Context, url string) (map[string]string, e
 // DeadLetterSources implements consequence.Service.
 func (f *Facts) DeadLetterSources(ctx context.Context, url string) (urls []string, err error) {
 	request := &sqs.ListDeadLetterSourceQueuesInput{QueueUrl: &url, MaxResults: aws.Int32(ListedMax)}
-	for {
-		page, err := f.connection.ListDeadLetterSourceQueues(ctx, request)
+	for pages := sqs.NewListDeadLetterSourceQueuesPaginator(f.connection, request); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, f.note(f.connection.Explain("list the sources of "+QueueName(url), err))
 		}
 		urls = append(urls, page.QueueUrls...)
-		if aws.ToString(page.NextToken) == "" {
-			return urls, nil
-		}
-		request.NextToken = page.NextToken
 	}
+	return urls, nil
 }
 
 // Scan implements consequence.Service.
@@ -127,9 +124,8 @@ func (f *Facts) SNSAttributes(ctx context.Context, arn, include string) (map[str
 
 // Subscriptions implements consequence.Service.
 func (f *Facts) Subscriptions(ctx context.Context) (all []consequence.Subscription, err error) {
-	request := &sns.ListSubscriptionsInput{}
-	for {
-		page, err := f.connection.Topics.ListSubscriptions(ctx, request)
+	for pages := sns.NewListSubscriptionsPaginator(f.connection.Topics, nil); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
 		if lacksSNS(err) {
 			return nil, nil
 		}
@@ -140,11 +136,8 @@ func (f *Facts) Subscriptions(ctx context.Context) (all []consequence.Subscripti
 			all = append(all, consequence.Subscription{ARN: aws.ToString(one.SubscriptionArn),
 				TopicARN: aws.ToString(one.TopicArn), Endpoint: aws.ToString(one.Endpoint)})
 		}
-		if aws.ToString(page.NextToken) == "" {
-			return all, nil
-		}
-		request.NextToken = page.NextToken
 	}
+	return all, nil
 }
 
 // lacksSNS reports whether an error of the SDK comes from an emulator that has only queues.

@@ -1,9 +1,10 @@
 package access
 
 import (
-	"regexp"
 	"strings"
 	"time"
+
+	"chasqui/cmd/chasqui/cli"
 )
 
 // KeyFileBytesMax bounds a file with an access key.
@@ -40,13 +41,10 @@ var OwnEndpoint = []string{
 	"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_USE_FIPS_ENDPOINT=false", "AWS_USE_DUALSTACK_ENDPOINT=false",
 }
 
-// plainWord is a text that a shell takes as it is.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
-
 // ShellWord returns a text so that a shell takes it for one word.
 func ShellWord(text string) string {
-	if text == "" || plainWord.MatchString(text) {
+	if text == "" {
 		return text
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return cli.Quote(text)
 }

@@ -169,17 +169,14 @@ func (c *Connection) Queues(ctx context.Context, prefix string) (urls []string, 
 	if prefix != "" {
 		request.QueueNamePrefix = &prefix
 	}
-	for {
-		page, err := c.ListQueues(ctx, &request)
+	for pages := sqs.NewListQueuesPaginator(c, &request); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, c.Explain("list queues", err)
 		}
 		urls = append(urls, page.QueueUrls...)
-		if aws.ToString(page.NextToken) == "" {
-			return urls, nil
-		}
-		request.NextToken = page.NextToken
 	}
+	return urls, nil
 }
 
 // RetentionAttribute says how long a queue keeps messages. A dead-letter queue that a command creates gets

@@ -80,7 +80,7 @@ func (w *Webhook) Make(
 		if err := w.change(webhook.Latest, set); err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, output, map[string]any{}, nil, [][]string{{"only the latest secret is valid"}})
+		return g.Say(output, map[string]any{}, "only the latest secret is valid")
 	}
 	var shown struct {
 		Address string `json:"address"`

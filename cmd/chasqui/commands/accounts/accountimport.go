@@ -96,7 +96,7 @@ func readImport(text []byte) ([]*catalog.Identity, error) {
 			user := &catalog.Identity{IdentityID: catalog.IdentityID{Account: a.ID, User: u.Name},
 				Disabled: u.Disabled, Tags: u.Tags}
 			for name, text := range u.Policies {
-				compact, err := compactPolicy(text)
+				compact, err := compactPolicy(text, policy.OfUser)
 				if err != nil {
 					return nil, fmt.Errorf("%s, %s: %w", user, name, err)
 				}
@@ -168,7 +168,7 @@ func (c *accountImportCommand) Run(g *cli.Global) error {
 			created = append(created, lineOf(i))
 		}
 		text := fmt.Sprintf("imported %d accounts, users and keys; %d already existed", len(created), len(all)-len(created))
-		return cli.Show(g.Stdout, c.Output, map[string]any{"imported": created}, nil, [][]string{{text}})
+		return g.Say(c.Output, map[string]any{"imported": created}, text)
 	})
 }
 

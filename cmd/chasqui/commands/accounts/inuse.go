@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,11 +26,7 @@ func (c *identityChangeCommand) confirmDeletion(g *cli.Global, what string, is f
 	if err != nil || !inUse || c.Yes || !g.CanAsk() || c.Output == "json" {
 		return err
 	}
-	yes, err := g.Ask("Delete it? This cannot be undone. [y/N] ")
-	if err == nil && !yes {
-		err = errors.New("nothing was deleted")
-	}
-	return err
+	return g.Insist("Delete it? This cannot be undone.", "nothing was deleted")
 }
 
 // warnOfUse reports whether programs may use an identity, and says so.

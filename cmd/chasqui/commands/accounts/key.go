@@ -133,7 +133,7 @@ func (c *keyCreateCommand) showKey(ctx context.Context, g *cli.Global, admin *ac
 	if !c.shows(g) {
 		text = "the key is in " + c.File
 	}
-	err := cli.Show(g.Stdout, c.Output, key, nil, [][]string{{text}})
+	err := g.Say(c.Output, key, text)
 	switch {
 	case err == nil:
 		return nil

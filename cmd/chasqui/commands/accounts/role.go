@@ -1,7 +1,6 @@
 package accounts
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -138,12 +137,7 @@ func (c *trustFlags) policy(g *cli.Global, account string) (text string, err err
 	if err != nil {
 		return "", err
 	}
-	if _, err := policy.Parse(string(file), policy.OfRole); err != nil {
-		return "", fmt.Errorf("the trust policy cannot be used: %w", err)
-	}
-	var compact bytes.Buffer
-	err = json.Compact(&compact, file)
-	return compact.String(), err
+	return compactPolicy(file, policy.OfRole)
 }
 
 // trustPolicy returns a policy that accepts the tokens of some subjects.

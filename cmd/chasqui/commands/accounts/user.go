@@ -130,7 +130,7 @@ func (c *policyAttachCommand) Run(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
-	text, err := compactPolicy(file)
+	text, err := compactPolicy(file, policy.OfUser)
 	if err != nil {
 		return err
 	}
@@ -147,10 +147,13 @@ func (c *policyAttachCommand) Run(g *cli.Global) error {
 	})
 }
 
-// compactPolicy returns a policy for a user without blanks, or says why it cannot be read.
-func compactPolicy(text []byte) (string, error) {
-	if _, err := policy.Parse(string(text), policy.OfUser); err != nil {
-		return "", fmt.Errorf("the policy cannot be used: %w", err)
+// policyNouns are what messages call the policies of identities.
+var policyNouns = map[policy.Kind]string{policy.OfUser: "policy", policy.OfRole: "trust policy"}
+
+// compactPolicy returns a policy without blanks, or says why it cannot be read.
+func compactPolicy(text []byte, kind policy.Kind) (string, error) {
+	if _, err := policy.Parse(string(text), kind); err != nil {
+		return "", fmt.Errorf("the %s cannot be used: %w", policyNouns[kind], err)
 	}
 	var buffer bytes.Buffer
 	err := json.Compact(&buffer, text)
@@ -160,10 +163,7 @@ func compactPolicy(text []byte) (string, error) {
 // checkPolicy returns an error if a policy cannot replace a stored policy, which is "" if there is none. Scripts set
 // the same policy again and again, so a stored statement that would be refused today only gets a notice.
 func checkPolicy(g *cli.Global, kind policy.Kind, text, stored string, hasAccount func(string) (bool, error)) error {
-	what, parsed := "policy", policy.Load(text, kind)
-	if kind == policy.OfRole {
-		what = "trust policy"
-	}
+	what, parsed := policyNouns[kind], policy.Load(text, kind)
 	added := parsed.Without(catalog.PolicyWithUserNames(stored))
 	if err := cmp.Or(added.Refusal(), added.CheckAccounts(hasAccount)); err != nil {
 		return fmt.Errorf("the %s cannot be used: %w", what, err)

@@ -221,8 +221,7 @@ func (c *cellEvacuateCommand) done(g *cli.Global, deleted int) error {
 	if deleted > 0 {
 		text += fmt.Sprintf("\n%d deleted queues can still be restored while the cell is running", deleted)
 	}
-	return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "evacuated": true, "deleted_queues": deleted}, nil,
-		[][]string{{text}})
+	return g.Say(c.Output, map[string]any{"cell": c.ID, "evacuated": true, "deleted_queues": deleted}, text)
 }
 
 type cellOpenCommand struct {
@@ -246,8 +245,7 @@ func (c *cellOpenCommand) Run(g *cli.Global) error {
 		if err := decideOn(ctx, admin, c.ID, catalog.CellOpen, false); err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "state": "open"}, nil,
-			[][]string{{c.ID + " is open"}})
+		return g.Say(c.Output, map[string]any{"cell": c.ID, "state": "open"}, c.ID+" is open")
 	})
 }
 
@@ -295,8 +293,8 @@ func (c *cellRemoveCommand) Run(g *cli.Global) error {
 		if c.ID == catalog.FirstCell {
 			stop = "stop its backend hosts, but keep the metadata hosts running"
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "state": "removed"}, nil,
-			[][]string{{c.ID + " is removed; " + stop + ". Then revoke each stopped host's access: chasqui host remove NAME"}})
+		return g.Say(c.Output, map[string]any{"cell": c.ID, "state": "removed"},
+			c.ID+" is removed; "+stop+". Then revoke each stopped host's access: chasqui host remove NAME")
 	})
 }
 
@@ -324,9 +322,9 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 	if err := admin.Client.ChangeCell(ctx, change); err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "state": "removed", "lost": true}, nil,
-		[][]string{{c.ID + " is removed. Its queues are available again in other cells, but empty. " +
-			"Revoke the access of each of its machines: chasqui host remove NAME"}})
+	return g.Say(c.Output, map[string]any{"cell": c.ID, "state": "removed", "lost": true},
+		c.ID+" is removed. Its queues are available again in other cells, but empty. "+
+			"Revoke the access of each of its machines: chasqui host remove NAME")
 }
 
 // silence returns for how long the metadata host that has described a cell has waited for word of its managers.

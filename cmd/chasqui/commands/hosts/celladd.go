@@ -87,7 +87,7 @@ func (c *cellAddCommand) Run(g *cli.Global) error {
 			}
 			text += ":\n\n    " + line.Command + "\n\n"
 		}
-		return cli.Show(g.Stdout, c.Output, lines, nil, [][]string{{strings.TrimSpace(text)}})
+		return g.Say(c.Output, lines, strings.TrimSpace(text))
 	})
 }
 

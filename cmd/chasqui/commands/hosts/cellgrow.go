@@ -57,8 +57,8 @@ func (c *cellGrowCommand) await(ctx context.Context, g *cli.Global, admin *acces
 		if err == nil {
 			has := len(cell.UsableSlots())
 			if has >= int(c.Slots) {
-				return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "slots": has}, nil,
-					[][]string{{fmt.Sprintf("%s has %s", c.ID, cli.Count(has, "slot"))}})
+				return g.Say(c.Output, map[string]any{"cell": c.ID, "slots": has},
+					fmt.Sprintf("%s has %s", c.ID, cli.Count(has, "slot")))
 			}
 			if has != used && c.Output == "table" {
 				if _, err := fmt.Fprintf(g.Stderr, "%s has %d of %d slots\n", c.ID, has, c.Slots); err != nil {

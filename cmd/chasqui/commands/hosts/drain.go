@@ -51,8 +51,8 @@ func (c *drainCommand) Run(g *cli.Global) error {
 		if _, err := await(ctx, admin, g.Stderr, &c.leavingFlags, catalog.Drained); err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"host": c.ID, "state": "drained", "safe_to_stop": true}, nil,
-			[][]string{{c.ID + " is safe to stop"}})
+		return g.Say(c.Output, map[string]any{"host": c.ID, "state": "drained", "safe_to_stop": true},
+			c.ID+" is safe to stop")
 	})
 }
 
@@ -84,8 +84,7 @@ func (c *undrainCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"host": c.ID, "state": "serving"}, nil,
-			[][]string{{c.ID + " is back in service"}})
+		return g.Say(c.Output, map[string]any{"host": c.ID, "state": "serving"}, c.ID+" is back in service")
 	})
 }
 

@@ -98,7 +98,7 @@ func (c *inviteCommand) Run(g *cli.Global) error {
 				return err
 			}
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"token": token}, nil, [][]string{{token}})
+		return g.Say(c.Output, map[string]any{"token": token}, token)
 	})
 }
 
@@ -132,7 +132,7 @@ func (c *inviteCommand) found(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, c.Output, map[string]any{"token": token.String()}, nil, [][]string{{token.String()}})
+	return g.Say(c.Output, map[string]any{"token": token.String()}, token.String())
 }
 
 // complete finds out what the command line does not say about a host that runs all roles. It listens on the same port

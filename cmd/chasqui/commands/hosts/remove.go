@@ -54,8 +54,7 @@ func (c *removeCommand) Run(g *cli.Global) error {
 		if err := c.remove(ctx, admin, g.Stderr); err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"host": c.ID, "state": "removed"}, nil,
-			[][]string{{c.ID + " is removed; stop its process"}})
+		return g.Say(c.Output, map[string]any{"host": c.ID, "state": "removed"}, c.ID+" is removed; stop its process")
 	})
 }
 

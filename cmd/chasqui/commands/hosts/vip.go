@@ -92,8 +92,7 @@ func (c *vipAddCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"address": address, "zone": c.Zone}, nil,
-			[][]string{{"added " + address}})
+		return g.Say(c.Output, map[string]any{"address": address, "zone": c.Zone}, "added "+address)
 	})
 }
 
@@ -135,7 +134,7 @@ func (c *vipRemoveCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"address": address}, nil, [][]string{{"removed " + address}})
+		return g.Say(c.Output, map[string]any{"address": address}, "removed "+address)
 	})
 }
 

@@ -41,7 +41,7 @@ func (c *mayStopCommand) Run(g *cli.Global) error {
 			switch {
 			case err == nil && obstacle == "":
 				answer := map[string]any{"host": c.ID, "may_stop": true}
-				return cli.Show(g.Stdout, c.Output, answer, nil, [][]string{{c.ID + " may stop"}})
+				return g.Say(c.Output, answer, c.ID+" may stop")
 			case err != nil && !errors.Is(err, metadata.ErrUnavailable):
 				return err
 			case admin.Host.Clock.Now().Before(end):

@@ -107,7 +107,7 @@ func (s *benchSide) line(name string, elapsed time.Duration) benchLine {
 }
 
 // Run measures.
-func (c *BenchCommand) Run(g *cli.Global) (err error) {
+func (c *BenchCommand) Run(ctx context.Context, g *cli.Global) (err error) {
 	for _, flag := range []struct {
 		name      string
 		value     int
@@ -126,8 +126,6 @@ func (c *BenchCommand) Run(g *cli.Global) (err error) {
 	if c.Rate > 0 && c.Size < benchStampBytes {
 		return cli.Misused("--size %d: with --rate, a message needs %d bytes for its timestamp", c.Size, benchStampBytes)
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return err

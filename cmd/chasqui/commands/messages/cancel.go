@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -33,12 +34,10 @@ Example:
 }
 
 // Run takes messages back.
-func (c *cancelCommand) Run(g *cli.Global, selected *kong.Context, m *Command) error {
+func (c *cancelCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context, m *Command) error {
 	if err := m.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	connection := m.Connect(access.InspectorWait)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {

@@ -71,9 +71,7 @@ type deadLetterLine struct {
 const missingQueue = "missing"
 
 // Run lists dead-letter queues.
-func (c *deadLetterListCommand) Run(g *cli.Global, d *DeadLetterCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *deadLetterListCommand) Run(ctx context.Context, g *cli.Global, d *DeadLetterCommand) error {
 	connection := d.Connect(0)
 	urls, err := connection.Queues(ctx, c.Prefix)
 	if err != nil {
@@ -273,7 +271,7 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 	if c.Detach {
 		text = fmt.Sprintf("started the redrive of %s; chasqui dlq cancel %s stops it", c.Queue, c.Queue)
 	}
-	if err := cli.Show(g.Stdout, d.Output, line, nil, [][]string{{text}}); err != nil {
+	if err := g.Say(d.Output, line, text); err != nil {
 		return err
 	}
 	if c.Detach {
@@ -455,9 +453,7 @@ Example:
 }
 
 // Run cancels a redrive.
-func (c *deadLetterCancelCommand) Run(g *cli.Global, d *DeadLetterCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *deadLetterCancelCommand) Run(ctx context.Context, g *cli.Global, d *DeadLetterCommand) error {
 	connection := d.Connect(0)
 	arn, err := connection.QueueARN(ctx, c.Queue)
 	if err != nil {
@@ -468,8 +464,7 @@ func (c *deadLetterCancelCommand) Run(g *cli.Global, d *DeadLetterCommand) error
 	if err != nil {
 		return explainTask(connection, c.Queue, err)
 	}
-	return cli.Show(g.Stdout, d.Output, map[string]int64{"moved": moved}, nil,
-		[][]string{{"cancelled after about " + cli.Count(moved, "message")}})
+	return g.Say(d.Output, map[string]int64{"moved": moved}, "cancelled after about "+cli.Count(moved, "message"))
 }
 
 // errNoRedrive means that there is none to watch or to stop.

@@ -153,7 +153,7 @@ func (c *deadLetterRedriveCommand) moveChanged(g *cli.Global, selected *kong.Con
 			text += fmt.Sprintf("; consumers have processed %d of %d", *line.Processed, len(followed))
 		}
 	}
-	return errors.Join(cli.Show(g.Stdout, d.Output, line, nil, [][]string{{text}}), err, r.left())
+	return errors.Join(g.Say(d.Output, line, text), err, r.left())
 }
 
 // destination returns peek.Take.To, and the names of the likely destinations. There are none if the service does not

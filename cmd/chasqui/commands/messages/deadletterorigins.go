@@ -3,7 +3,6 @@ package messages
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -63,11 +62,7 @@ func (c *deadLetterRedriveCommand) tellWhose(ctx context.Context, g *cli.Global,
 		_, err = fmt.Fprintln(g.Stderr, "note:", cli.Plain(text))
 		return err
 	}
-	yes, err := g.Ask(cli.Plain(text) + ". Move them? [y/N] ")
-	if err == nil && !yes {
-		err = errors.New("nothing was moved")
-	}
-	return err
+	return g.Insist(cli.Plain(text)+". Move them?", "nothing was moved")
 }
 
 // toSubscription reports whether --to has the ARN of a subscription, as topic show prints it.

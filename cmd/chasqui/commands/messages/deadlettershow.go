@@ -41,12 +41,11 @@ const (
 )
 
 // Run compares dead letters.
-func (c *deadLetterShowCommand) Run(g *cli.Global, selected *kong.Context, d *DeadLetterCommand) error {
+func (c *deadLetterShowCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context,
+	d *DeadLetterCommand) error {
 	if err := d.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	connection := d.Connect(access.InspectorWait)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {

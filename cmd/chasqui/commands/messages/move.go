@@ -77,15 +77,13 @@ type move struct {
 }
 
 // Run moves messages.
-func (c *moveCommand) Run(g *cli.Global, m *Command) error {
+func (c *moveCommand) Run(ctx context.Context, g *cli.Global, m *Command) error {
 	if c.Count != nil && *c.Count < 1 {
 		return cli.Misused("-n %d: must be at least 1", *c.Count)
 	}
 	if err := checkParallel(c.Parallel); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	connection := m.Connect(moveWait)
 	move, most, err := c.prepare(ctx, connection)
 	if err != nil {
@@ -102,8 +100,7 @@ func (c *moveCommand) Run(g *cli.Global, m *Command) error {
 	moved, err := move.run(ctx, most, c.Parallel)
 	err = errors.Join(progress.Clear(), err)
 	name := access.QueueName(*move.to)
-	return errors.Join(err, cli.Show(g.Stdout, m.Output, map[string]int{"moved": moved}, nil,
-		[][]string{{fmt.Sprintf("moved %d to %s", moved, name)}}))
+	return errors.Join(err, g.Say(m.Output, map[string]int{"moved": moved}, fmt.Sprintf("moved %d to %s", moved, name)))
 }
 
 // prepare looks both queues up.

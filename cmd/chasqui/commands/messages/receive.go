@@ -51,7 +51,7 @@ type receivedLine struct {
 }
 
 // Run receives messages.
-func (c *receiveCommand) Run(g *cli.Global, m *Command) error {
+func (c *receiveCommand) Run(ctx context.Context, g *cli.Global, m *Command) error {
 	if c.Count < 1 {
 		return cli.Misused("-n %d: must be at least 1", c.Count)
 	}
@@ -63,8 +63,6 @@ func (c *receiveCommand) Run(g *cli.Global, m *Command) error {
 			return err
 		}
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	connection := m.Connect(pollMax)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
@@ -277,9 +275,7 @@ Examples:
 }
 
 // Run deletes messages.
-func (c *deleteCommand) Run(g *cli.Global, m *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *deleteCommand) Run(ctx context.Context, g *cli.Global, m *Command) error {
 	connection := m.Connect(0)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
@@ -292,8 +288,7 @@ func (c *deleteCommand) Run(g *cli.Global, m *Command) error {
 	if err := deleteMessages(ctx, connection, url, messages); err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, m.Output, map[string]int{"deleted": len(messages)}, nil,
-		[][]string{{fmt.Sprintf("deleted %d", len(messages))}})
+	return g.Say(m.Output, map[string]int{"deleted": len(messages)}, fmt.Sprintf("deleted %d", len(messages)))
 }
 
 // withZeros makes a request give parameters the value 0. The SDK leaves parameters that are 0 out, and then the queue's

@@ -46,8 +46,7 @@ func (c *removeCommand) Run(g *cli.Global, m *Command) error {
 	} else if c.Deleted {
 		text = "erased " + c.ID
 	}
-	return cli.Show(g.Stdout, m.Output, map[string]any{"removed": c.ID, "dead_letter": c.DeadLetter}, nil,
-		[][]string{{text}})
+	return g.Say(m.Output, map[string]any{"removed": c.ID, "dead_letter": c.DeadLetter}, text)
 }
 
 // remove acts as an operator, because only the removals of operators are in the audit trail.

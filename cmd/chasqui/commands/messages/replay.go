@@ -120,7 +120,7 @@ func (c *replayCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 	if c.isOfSubscription() && c.To == "" {
 		text += "; they now wait for delivery, and are kept again if it fails"
 	}
-	return errors.Join(cli.Show(g.Stdout, m.Output, line, nil, [][]string{{text}}), err, gaps)
+	return errors.Join(g.Say(m.Output, line, text), err, gaps)
 }
 
 func (c *replayCommand) check(selected *kong.Context) error {
@@ -251,11 +251,7 @@ func (c *replayCommand) confirm(g *cli.Global, output string, messages int) erro
 	if !g.CanAsk() || output == "json" {
 		return cli.Misused("this would replay %s; add --yes to confirm", cli.Count(messages, "message"))
 	}
-	yes, err := g.Ask(fmt.Sprintf("Replay %s? [y/N] ", cli.Count(messages, "message")))
-	if err == nil && !yes {
-		return errors.New("nothing was replayed")
-	}
-	return err
+	return g.Insist("Replay "+cli.Count(messages, "message")+"?", "nothing was replayed")
 }
 
 // replay sends the messages back. It counts in line what has become of them.

@@ -114,9 +114,7 @@ func (c *scheduleCreateCommand) rule() string {
 }
 
 // Run creates a schedule.
-func (c *scheduleCreateCommand) Run(g *cli.Global, s *ScheduleCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *scheduleCreateCommand) Run(ctx context.Context, g *cli.Global, s *ScheduleCommand) error {
 	connection := s.Connect(0)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {
@@ -153,7 +151,7 @@ func (c *scheduleCreateCommand) Run(g *cli.Global, s *ScheduleCommand) error {
 		return explained
 	}
 	line := map[string]string{"name": c.Name, "message_id": *sent.MessageId}
-	return cli.Show(g.Stdout, s.Output, line, nil, [][]string{{"created " + c.Name}})
+	return g.Say(s.Output, line, "created "+c.Name)
 }
 
 // forbidLongDelays sets delayAttribute back after a schedule was rejected, for example for lack of permission or space.
@@ -212,9 +210,8 @@ Example:
 }
 
 // Run lists schedules.
-func (c *scheduleListCommand) Run(g *cli.Global, selected *kong.Context, s *ScheduleCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *scheduleListCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context,
+	s *ScheduleCommand) error {
 	_, _, found, err := c.find(ctx, g, selected, s)
 	if err != nil {
 		return err
@@ -247,9 +244,8 @@ Example:
 }
 
 // Run ends a schedule.
-func (c *scheduleRemoveCommand) Run(g *cli.Global, selected *kong.Context, s *ScheduleCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *scheduleRemoveCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context,
+	s *ScheduleCommand) error {
 	connection, url, found, err := c.find(ctx, g, selected, s)
 	if err != nil {
 		return err
@@ -262,7 +258,7 @@ func (c *scheduleRemoveCommand) Run(g *cli.Global, selected *kong.Context, s *Sc
 		if err := deleteMessages(ctx, connection, url, ended); err != nil {
 			return errors.Join(fmt.Errorf("schedule %s was not deleted", c.Name), err)
 		}
-		return cli.Show(g.Stdout, s.Output, map[string]string{"name": c.Name}, nil, [][]string{{"deleted " + c.Name}})
+		return g.Say(s.Output, map[string]string{"name": c.Name}, "deleted "+c.Name)
 	}
 	return cli.NotFound("queue %s has no schedule %s: chasqui schedule ls lists its schedules", c.Queue, c.Name)
 }

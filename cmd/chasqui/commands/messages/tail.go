@@ -41,15 +41,13 @@ Examples:
 const tailInterval = time.Second / 2
 
 // Run shows messages until the user has seen enough.
-func (c *tailCommand) Run(g *cli.Global, selected *kong.Context, m *Command) error {
+func (c *tailCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context, m *Command) error {
 	if c.Count < 0 || c.Count > peekMax {
 		return cli.Misused("-n %d: must be between 0 and %d", c.Count, peekMax)
 	}
 	if err := m.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	connection := m.Connect(access.InspectorWait)
 	url, err := connection.QueueMeant(ctx, c.Queue)
 	if err != nil {

@@ -167,18 +167,11 @@ func (c *traceCommand) historyFromHosts(g *cli.Global, id protocol.MessageID) (*
 	return found, err
 }
 
-// placesNamedMax bounds the places in a sentence.
-const placesNamedMax = 10
-
 func somePlaces(places []string) string {
 	if len(places) == 0 {
 		return "a topic without subscribers"
 	}
-	named := strings.Join(places[:min(len(places), placesNamedMax)], ", ")
-	if len(places) > placesNamedMax {
-		return fmt.Sprintf("%s and %d more", named, len(places)-placesNamedMax)
-	}
-	return named
+	return cli.List(places)
 }
 
 // gapLines returns one sentence for all gaps that differ only in their place.

@@ -47,10 +47,8 @@ func pruneSubscriptions(ctx context.Context, c *access.Connection, t *appliedQue
 		t.planned = append(t.planned, consequence.Change{Action: "Unsubscribe", Target: one.ARN})
 		removal := queuefile.Difference{What: what, From: is.String(), IsRemoval: true}
 		err := t.change(removal, mode.dryRun, func() error {
-			if _, err := c.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN}); err != nil {
-				return c.Explain("remove "+what, err)
-			}
-			return nil
+			_, err := c.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN})
+			return c.Explain("remove "+what, err)
 		})
 		if err != nil {
 			return err

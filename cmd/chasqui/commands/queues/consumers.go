@@ -61,9 +61,7 @@ func pause(ctx context.Context, c *access.Connection, name string, paused bool) 
 }
 
 // Run pauses a queue.
-func (c *pauseCommand) Run(g *cli.Global, q *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *pauseCommand) Run(ctx context.Context, g *cli.Global, q *Command) error {
 	connection := q.Connect(0)
 	line, err := pause(ctx, connection, c.Name, true)
 	if err != nil {
@@ -82,7 +80,7 @@ func (c *pauseCommand) Run(g *cli.Global, q *Command) error {
 		text += fmt.Sprintf(". Waiting messages: %s. The first expires in %s at the latest",
 			line.Visible, cli.ShortDuration((time.Duration(line.ExpiresSeconds) * time.Second).Round(time.Minute)))
 	}
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{text}})
+	return g.Say(q.Output, line, text)
 }
 
 type resumeCommand struct {
@@ -99,14 +97,12 @@ Example:
 }
 
 // Run ends the pause of a queue.
-func (c *resumeCommand) Run(g *cli.Global, q *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *resumeCommand) Run(ctx context.Context, g *cli.Global, q *Command) error {
 	line, err := pause(ctx, q.Connect(0), c.Name, false)
 	if err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"resumed " + line.Name}})
+	return g.Say(q.Output, line, "resumed "+line.Name)
 }
 
 // expiredAttribute counts what was not received in time.

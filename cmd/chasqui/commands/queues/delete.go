@@ -97,7 +97,7 @@ func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, q *Command) e
 		return connection.Explain("delete queue "+c.Name, err)
 	}
 	line := deletedLine{Name: access.QueueName(*url)}
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"deleted " + line.Name}})
+	return g.Say(q.Output, line, "deleted "+line.Name)
 }
 
 // confirmAsAdministrator has connections of its own, because Ctrl-C must end the process at the question.
@@ -141,6 +141,6 @@ func (c *deleteCommand) administrate(g *cli.Global, form string) error {
 			text = fmt.Sprintf("deleted %s, id %d; it can be restored until %s: chasqui queue restore %s",
 				c.Name, record.ID, cli.TimeFor(g.Stdout, until), c.Name)
 		}
-		return cli.Show(g.Stdout, form, line, nil, [][]string{{text}})
+		return g.Say(form, line, text)
 	})
 }

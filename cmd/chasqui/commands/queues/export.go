@@ -40,12 +40,10 @@ Examples:
 }
 
 // Run exports queues.
-func (c *exportCommand) Run(g *cli.Global, selected *kong.Context, q *Command) error {
+func (c *exportCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context, q *Command) error {
 	if err := q.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	e, err := readQueues(ctx, g, q.Connect(0), c.Prefix)
 	if err == nil {
 		e.hidesURLs = !c.WithTokens

@@ -127,7 +127,7 @@ func findLost(ctx context.Context, client *partitions.Client, record *catalog.Qu
 // show prints the report. The table has one row for each partition.
 func (r *lostReport) show(g *cli.Global, form string) error {
 	if len(r.Lost) == 0 {
-		return cli.Show(g.Stdout, form, r, nil, [][]string{{"no messages of " + r.Queue + " are known to be lost"}})
+		return g.Say(form, r, "no messages of "+r.Queue+" are known to be lost")
 	}
 	var rows [][]string
 	for rest := r.Lost; len(rest) > 0; {

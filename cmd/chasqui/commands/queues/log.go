@@ -97,8 +97,8 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 	if _, err := connection.SetQueueAttributes(ctx, request); err != nil {
 		return connection.Explain("seek in "+access.QueueName(*url), err)
 	}
-	return cli.Show(g.Stdout, l.Output, map[string]string{"queue": access.QueueName(*url), "to": to}, nil,
-		[][]string{{access.QueueName(*url) + " continues at " + to}})
+	return g.Say(l.Output, map[string]string{"queue": access.QueueName(*url), "to": to},
+		access.QueueName(*url)+" continues at "+to)
 }
 
 // position returns --to as a value of the attribute ChasquiSeek, and as the result of catalog.ParseLogPosition.

@@ -55,8 +55,8 @@ func (c *migrateCommand) Run(g *cli.Global, q *Command) error {
 		if err := c.migrate(ctx, admin.Host.Clock, admin.Client); err != nil {
 			return err
 		}
-		return cli.Show(g.Stdout, q.Output, map[string]any{"queue": c.Name, "partition": c.Partition, "slot": c.To},
-			nil, [][]string{{fmt.Sprintf("partition %d of %s is in slot %d", c.Partition, c.Name, c.To)}})
+		return g.Say(q.Output, map[string]any{"queue": c.Name, "partition": c.Partition, "slot": c.To},
+			fmt.Sprintf("partition %d of %s is in slot %d", c.Partition, c.Name, c.To))
 	})
 }
 

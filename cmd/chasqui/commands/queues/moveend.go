@@ -50,12 +50,10 @@ type endedMove struct {
 }
 
 // Run ends moves.
-func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
+func (c *moveEndCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand) error {
 	if (len(c.Queue) == 0) == (c.Prefix == nil) {
 		return cli.Misused("specify either queue names or --prefix")
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return err

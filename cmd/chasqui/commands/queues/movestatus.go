@@ -85,9 +85,7 @@ type sourceSender struct {
 }
 
 // Run shows the queues that have a source.
-func (c *moveStatusCommand) Run(g *cli.Global, m *MoveCommand) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *moveStatusCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand) error {
 	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return err

@@ -50,9 +50,9 @@ func (c *growCommand) Run(g *cli.Global, q *Command) error {
 			return err
 		}
 		text := fmt.Sprintf("%s has %d partitions, in slots %v", c.Name, len(record.Slots), record.Slots)
-		return cli.Show(g.Stdout, q.Output, map[string]any{
+		return g.Say(q.Output, map[string]any{
 			"queue": c.Name, "partitions": len(record.Slots), "slots": record.Slots,
-		}, nil, [][]string{{text}})
+		}, text)
 	})
 }
 
@@ -124,8 +124,7 @@ func (c *restoreCommand) Run(g *cli.Global, q *Command) error {
 				c.Name, c.Name, err)
 		}
 		line := deletedLine{Name: record.Name, ID: record.ID}
-		return cli.Show(g.Stdout, q.Output, line, nil,
-			[][]string{{fmt.Sprintf("restored %s, id %d", record.Name, record.ID)}})
+		return g.Say(q.Output, line, fmt.Sprintf("restored %s, id %d", record.Name, record.ID))
 	})
 }
 

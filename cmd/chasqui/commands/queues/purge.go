@@ -60,7 +60,7 @@ func (c *purgeCommand) Run(g *cli.Global, q *Command) error {
 	if _, err := connection.PurgeQueue(ctx, &sqs.PurgeQueueInput{QueueUrl: url}); err != nil {
 		return connection.Explain("purge queue "+c.Name, err)
 	}
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"purged " + line.Name}})
+	return g.Say(q.Output, line, "purged "+line.Name)
 }
 
 // eraseDeleted erases the messages that a queue keeps after their delete.
@@ -75,5 +75,5 @@ func (c *purgeCommand) eraseDeleted(g *cli.Global, q *Command, connection *acces
 	if _, err := connection.Inspect(line.URL).Take(ctx, take); err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"erased the deleted messages of " + line.Name}})
+	return g.Say(q.Output, line, "erased the deleted messages of "+line.Name)
 }

@@ -172,9 +172,7 @@ Examples:
 }
 
 // Run creates a queue.
-func (c *createCommand) Run(g *cli.Global, q *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *createCommand) Run(ctx context.Context, g *cli.Global, q *Command) error {
 	connection := q.Connect(0)
 	attributes, err := c.attributes()
 	if err != nil {
@@ -192,7 +190,7 @@ func (c *createCommand) Run(g *cli.Global, q *Command) error {
 	if attributes[access.RedrivePolicyAttribute] != "" {
 		warnOfShortRetention(ctx, g, connection, url)
 	}
-	return cli.Show(g.Stdout, q.Output, queueLine{Name: c.Name, URL: url}, nil, [][]string{{url}})
+	return g.Say(q.Output, queueLine{Name: c.Name, URL: url}, url)
 }
 
 type showCommand struct {
@@ -224,9 +222,7 @@ type queueDescription struct {
 }
 
 // Run shows a queue.
-func (c *showCommand) Run(g *cli.Global, q *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *showCommand) Run(ctx context.Context, g *cli.Global, q *Command) error {
 	connection := q.Connect(0)
 	url, err := connection.QueueMeant(ctx, c.Name)
 	if err != nil {

@@ -176,16 +176,10 @@ func (e *queueExport) add(q *shownQueue, missing string) {
 // awsOwnedKey is a KMS key that every account has.
 const awsOwnedKey = "alias/aws/sqs"
 
-// namedMax is the most queues that a warning names.
-const namedMax = 10
-
 // someOf names queues in a warning.
 func someOf(names []string) string {
 	slices.Sort(names)
-	if more := len(names) - namedMax; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedMax], ", "), more)
-	}
-	return strings.Join(names, ", ")
+	return cli.List(names)
 }
 
 // refusals are the codes by which a service says that the caller may not carry out an action, or that there is no such

@@ -82,7 +82,7 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 	}
 	line := queueLine{Name: access.QueueName(*url), URL: *url}
 	fmt.Fprint(g.Stderr, policyWarning("queue "+c.Name, attributes[policyAttribute], policy.OfQueue))
-	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"changed " + line.Name}})
+	return g.Say(q.Output, line, "changed "+line.Name)
 }
 
 // changeAndRetag sets the attributes and then the tags, and returns the attributes. SQS needs two requests for that.

@@ -11,13 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/services/console/diagnosis"
-	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/bytesize"
 	"chasqui/node/rpc"
@@ -111,9 +109,7 @@ func (c *TopCommand) follow(ctx context.Context, g *cli.Global, admin *access.Ad
 		return err
 	}
 	t.slots = slots
-	return admin.Reach(func(cache *metadata.Cache, hosts *backend.Client) error {
-		client := partitions.NewClient(admin.Host, cache, hosts)
-		defer client.Close()
+	return admin.Tell(func(client *partitions.Client) error {
 		t.queues = client
 		return c.show(ctx, g, admin.Host.Clock, t)
 	})

@@ -92,10 +92,8 @@ func (p *plan) applyTopic(
 				return nil
 			}
 			request := &sns.TagResourceInput{ResourceArn: &arn, Tags: []types.Tag{{Key: &key, Value: &value}}}
-			if _, err := c.Topics.TagResource(ctx, request); err != nil {
-				return c.Explain("set tag "+key, err)
-			}
-			return nil
+			_, err := c.Topics.TagResource(ctx, request)
+			return c.Explain("set tag "+key, err)
 		})
 		if err != nil {
 			return err
@@ -147,10 +145,8 @@ const (
 // setOfTopic changes an attribute of a topic.
 func setOfTopic(ctx context.Context, c *access.Connection, arn, name, value string) error {
 	request := &sns.SetTopicAttributesInput{TopicArn: &arn, AttributeName: &name, AttributeValue: &value}
-	if _, err := c.Topics.SetTopicAttributes(ctx, request); err != nil {
-		return c.Explain("set "+name, err)
-	}
-	return nil
+	_, err := c.Topics.SetTopicAttributes(ctx, request)
+	return c.Explain("set "+name, err)
 }
 
 // createTopic creates a topic with its key, policy and tags, and returns the attributes that it was given. A topic

@@ -184,9 +184,7 @@ func undoCreation(ctx context.Context, c *access.Connection, declared *queuefile
 	}
 	if err == nil {
 		_, err = c.Topics.DeleteTopic(ctx, &sns.DeleteTopicInput{TopicArn: &t.arn})
-		if err != nil {
-			err = c.Explain("delete topic "+t.Name, err)
-		}
+		err = c.Explain("delete topic "+t.Name, err)
 	}
 	if err != nil && cli.ExitCode(err, 0) != cli.ExitNotFound {
 		return fmt.Errorf("%w; the topic drops the messages of its missing subscribers, and was not deleted again: %v",

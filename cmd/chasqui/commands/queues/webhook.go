@@ -3,9 +3,6 @@ package queues
 import (
 	"context"
 
-	"github.com/aws/aws-sdk-go-v2/service/sqs"
-	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
-
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 )
@@ -32,34 +29,23 @@ Examples:
 }
 
 // Run makes an address.
-func (c *webhookCommand) Run(g *cli.Global, q *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *webhookCommand) Run(ctx context.Context, g *cli.Global, q *Command) error {
 	connection := q.Connect(0)
 	url, err := connection.QueueMeant(ctx, c.Name)
 	if err != nil {
 		return err
 	}
-	present, err := presentWebhook(ctx, connection, url)
+	const format, hasSecret = webhookPrefix + "Format", webhookPrefix + "HasSecret"
+	got, err := connection.Attributes(ctx, url, format, hasSecret)
 	if err != nil {
-		return connection.Explain(access.QueueName(*url), err)
+		return err
 	}
+	present := access.PresentWebhook{Format: got[format], HasSecret: got[hasSecret] == "true"}
 	return c.Make(g, q.Output, *url, access.QueueName(*url), present, func(changes []access.WebhookChange) error {
 		attributes := map[string]string{}
 		for _, change := range changes {
 			attributes[webhookPrefix+change.Name] = change.Value
 		}
-		return connection.Change(ctx, *url, attributes, access.Unchanged{webhookPrefix + "Format": present.Format})
+		return connection.Change(ctx, *url, attributes, access.Unchanged{format: present.Format})
 	})
-}
-
-// presentWebhook asks how a queue takes webhooks.
-func presentWebhook(ctx context.Context, connection *access.Connection, url *string) (access.PresentWebhook, error) {
-	const format, hasSecret = webhookPrefix + "Format", webhookPrefix + "HasSecret"
-	question := &sqs.GetQueueAttributesInput{QueueUrl: url, AttributeNames: []types.QueueAttributeName{format, hasSecret}}
-	got, err := connection.GetQueueAttributes(ctx, question)
-	if err != nil {
-		return access.PresentWebhook{}, err
-	}
-	return access.PresentWebhook{Format: got.Attributes[format], HasSecret: got.Attributes[hasSecret] == "true"}, nil
 }

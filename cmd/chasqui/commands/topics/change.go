@@ -118,10 +118,8 @@ func (one *Subscription) set(ctx context.Context, c *access.Connection, name, va
 	case name == filterAttribute:
 		request.AttributeValue = aws.String("{}")
 	}
-	if _, err := c.Topics.SetSubscriptionAttributes(ctx, request, options...); err != nil {
-		return c.Explain("change the subscription of "+one.name(), err)
-	}
-	return nil
+	_, err := c.Topics.SetSubscriptionAttributes(ctx, request, options...)
+	return c.Explain("change the subscription of "+one.name(), err)
 }
 
 // ChangeTo returns the change that gives a subscription the settings of a declaration.

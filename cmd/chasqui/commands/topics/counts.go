@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
@@ -36,9 +34,7 @@ func (d *Description) addCounts(ctx context.Context, admin *access.Admin,
 	for i := range queues {
 		expired[queues[i].ID] = queues[i].Missed
 	}
-	return admin.Reach(func(cache *metadata.Cache, hosts *backend.Client) error {
-		client := partitions.NewClient(admin.Host, cache, hosts)
-		defer client.Close()
+	return admin.Tell(func(client *partitions.Client) error {
 		found, err := client.DeliveryStats(ctx, records)
 		if err != nil {
 			return err

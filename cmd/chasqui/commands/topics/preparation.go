@@ -195,10 +195,7 @@ func trySubscribe(ctx context.Context, c *access.Connection, topic string, one *
 	attributes[dryRunAttribute] = "true"
 	_, err := c.Topics.Subscribe(ctx,
 		&sns.SubscribeInput{TopicArn: &topic, Protocol: &one.Protocol, Endpoint: &one.Subscriber, Attributes: attributes})
-	if err != nil {
-		return c.Explain("subscribe "+one.name(), err)
-	}
-	return nil
+	return c.Explain("subscribe "+one.name(), err)
 }
 
 // tryChange is the dry run of other settings for an existing subscription.

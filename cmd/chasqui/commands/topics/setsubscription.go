@@ -83,7 +83,7 @@ func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, t.Output, one, nil, [][]string{{"changed the subscription of " + one.name()}})
+	return g.Say(t.Output, one, "changed the subscription of "+one.name())
 }
 
 // applyTo returns a subscription with the settings that the flags name.

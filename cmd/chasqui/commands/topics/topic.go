@@ -87,9 +87,7 @@ Examples:
 }
 
 // Run creates a topic.
-func (c *createCommand) Run(g *cli.Global, t *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *createCommand) Run(ctx context.Context, g *cli.Global, t *Command) error {
 	for name, value := range c.Attribute {
 		var err error
 		if c.Attribute[name], err = queuefile.InBytes(name, value); err != nil {
@@ -100,7 +98,7 @@ func (c *createCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
-	return cli.Show(g.Stdout, t.Output, lineOfTopic(arn), nil, [][]string{{arn}})
+	return g.Say(t.Output, lineOfTopic(arn), arn)
 }
 
 // Create creates a topic, a FIFO topic if the name ends so, and returns its ARN.
@@ -161,9 +159,7 @@ var UsualAttributes = []string{
 }
 
 // Run shows a topic.
-func (c *showCommand) Run(g *cli.Global, selected *kong.Context, t *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *showCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context, t *Command) error {
 	if err := t.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
@@ -306,7 +302,7 @@ func (c *deleteCommand) Run(g *cli.Global, selected *kong.Context, t *Command) e
 	if _, err := connection.Topics.DeleteTopic(ctx, &sns.DeleteTopicInput{TopicArn: &arn}); err != nil {
 		return connection.Explain("delete topic "+c.Name, err)
 	}
-	return cli.Show(g.Stdout, t.Output, lineOfTopic(arn), nil, [][]string{{"deleted " + access.QueueName(arn)}})
+	return g.Say(t.Output, lineOfTopic(arn), "deleted "+access.QueueName(arn))
 }
 
 type listCommand struct {
@@ -327,12 +323,10 @@ Examples:
 }
 
 // Run lists topics.
-func (c *listCommand) Run(g *cli.Global, selected *kong.Context, t *Command) error {
+func (c *listCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Context, t *Command) error {
 	if err := t.Follow(g, selected, &c.ClusterFlags); err != nil {
 		return err
 	}
-	ctx, release := cli.UntilSignal()
-	defer release()
 	arns, err := All(ctx, t.Connect(0))
 	if err != nil {
 		return err

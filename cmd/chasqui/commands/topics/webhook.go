@@ -28,9 +28,7 @@ Examples:
 }
 
 // Run makes an address.
-func (c *webhookCommand) Run(g *cli.Global, t *Command) error {
-	ctx, release := cli.UntilSignal()
-	defer release()
+func (c *webhookCommand) Run(ctx context.Context, g *cli.Global, t *Command) error {
 	connection := t.Connect(0)
 	arn, err := topicMeant(ctx, connection, c.Name)
 	if err != nil {
@@ -56,10 +54,8 @@ func SetWebhook(ctx context.Context, c *access.Connection, arn string, changes [
 	unchanged access.Unchanged) error {
 	set := func(name, value string) error {
 		request := &sns.SetTopicAttributesInput{TopicArn: &arn, AttributeName: &name, AttributeValue: &value}
-		if _, err := c.Topics.SetTopicAttributes(ctx, request, unchanged.InSNS); err != nil {
-			return c.Explain("change topic "+access.QueueName(arn), err)
-		}
-		return nil
+		_, err := c.Topics.SetTopicAttributes(ctx, request, unchanged.InSNS)
+		return c.Explain("change topic "+access.QueueName(arn), err)
 	}
 	all := map[string]string{}
 	for _, change := range changes {
