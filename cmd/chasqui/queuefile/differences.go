@@ -85,7 +85,7 @@ const DefaultPolicy = "__default_policy_ID"
 // SameAttribute reports whether a queue or a topic that shows an attribute is as declared. Services show many values in
 // another form than they were given.
 func SameAttribute(name, shown, declared string) bool {
-	return same(shown, declared) || same(normalized(name, shown), normalized(name, declared))
+	return Same(shown, declared) || Same(normalized(name, shown), normalized(name, declared))
 }
 
 // normalized returns a text that is equal for values of an attribute with the same meaning.
@@ -120,7 +120,7 @@ func normalized(name, value string) string {
 // normalizedPolicy returns the parts of a policy in a fixed order, and "" for the policy of a new topic.
 func normalizedPolicy(text string) string {
 	arn, err := sns.ParseTopicARN("Resource", topicARN.FindString(text))
-	if err == nil && same(text, sns.DefaultPolicy(arn)) {
+	if err == nil && Same(text, sns.DefaultPolicy(arn)) {
 		return ""
 	}
 	return strings.Join(policy.NormalizedParts(text), "\n")
@@ -128,8 +128,8 @@ func normalizedPolicy(text string) string {
 
 var topicARN = regexp.MustCompile(`arn:aws:sns:[^"]+`)
 
-// same reports whether two values of an attribute are equal, also if one is written differently in JSON.
-func same(a, b string) bool {
+// Same reports whether two values are equal, also if one is written differently in JSON.
+func Same(a, b string) bool {
 	var first, second any
 	return a == b || json.Unmarshal([]byte(a), &first) == nil && json.Unmarshal([]byte(b), &second) == nil &&
 		reflect.DeepEqual(first, second)

@@ -104,7 +104,7 @@ func GrantsIn(text string) Grants {
 			granted[statement.Sid] = append(granted[statement.Sid], lastPart(arn))
 		}
 	}
-	if !same(granted.policy(), text) {
+	if !Same(granted.policy(), text) {
 		return nil
 	}
 	return granted

@@ -63,14 +63,9 @@ func declaredIdentities(section string, value any) (identities []Identity, err e
 	if !isMap && value != nil {
 		return nil, errors.New("expected a mapping from names to settings, such as shop: {send: [orders]}")
 	}
-	for _, name := range slices.Sorted(maps.Keys(declared)) {
-		identity, err := declaredIdentity(section, name, declared[name])
-		if err != nil {
-			return nil, below(name, err)
-		}
-		identities = append(identities, *identity)
-	}
-	return identities, nil
+	return readEach(declared, func(name string, value any) (*Identity, error) {
+		return declaredIdentity(section, name, value)
+	})
 }
 
 func declaredIdentity(section, name string, value any) (*Identity, error) {

@@ -116,14 +116,11 @@ func Declared(value any) (*File, error) {
 	if !isMap {
 		return nil, errors.New("expected a mapping from queue names to settings, such as orders: {visibilityTimeout: 60s}")
 	}
-	file := &File{}
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		q, err := declaredQueue(name, queues[name])
-		if err != nil {
-			return nil, below(name, err)
-		}
-		file.Queues = append(file.Queues, *q)
+	declared, err := readEach(queues, declaredQueue)
+	if err != nil {
+		return nil, err
 	}
+	file := &File{Queues: declared}
 	return file, file.complete()
 }
 
@@ -238,4 +235,16 @@ func (q *Queue) check() error {
 			"%s is of the other kind", d.Name)
 	}
 	return nil
+}
+
+// readEach reads the entries of a mapping in the order of their names. An error names its entry.
+func readEach[T any](entries map[string]any, read func(name string, value any) (*T, error)) (all []T, err error) {
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		one, err := read(name, entries[name])
+		if err != nil {
+			return nil, below(name, err)
+		}
+		all = append(all, *one)
+	}
+	return all, nil
 }

@@ -48,14 +48,7 @@ func DeclaredTopics(value any) (topics []Topic, err error) {
 			"give the name of each topic, a colon, and its settings under it, such as subscriptions: [billing]",
 		)
 	}
-	for _, name := range slices.Sorted(maps.Keys(declared)) {
-		topic, err := declaredTopic(name, declared[name])
-		if err != nil {
-			return nil, below(name, err)
-		}
-		topics = append(topics, *topic)
-	}
-	return topics, nil
+	return readEach(declared, declaredTopic)
 }
 
 func declaredTopic(name string, value any) (*Topic, error) {
@@ -124,14 +117,7 @@ func declaredSubscriptions(value any) (subscriptions []Subscription, err error) 
 			"give a list such as [billing, mail], or write each with its settings, such as billing: {raw: true}",
 		)
 	}
-	for _, subscriber := range slices.Sorted(maps.Keys(settings)) {
-		one, err := declaredSubscription(subscriber, settings[subscriber])
-		if err != nil {
-			return nil, below(subscriber, err)
-		}
-		subscriptions = append(subscriptions, *one)
-	}
-	return subscriptions, nil
+	return readEach(settings, declaredSubscription)
 }
 
 func declaredSubscription(subscriber string, value any) (*Subscription, error) {
@@ -193,7 +179,7 @@ func (s *Subscription) HasPassword() bool {
 func (s Subscription) Shown(account string) Subscription {
 	s.Subscriber = consequence.WithoutPassword(ownName(s.Subscriber, account))
 	s.DeadLetter = s.DeadLetter[strings.LastIndexAny(s.DeadLetter, ":/")+1:]
-	if same(s.Filter, "{}") {
+	if Same(s.Filter, "{}") {
 		s.Filter = ""
 	}
 	return s
@@ -271,9 +257,6 @@ func (t *Topic) Describe(name, value, account string) {
 	t.Attributes[name] = inAccount(map[string]string{name: value}, account, accountVariable)[name]
 }
 
-// Same reports whether two values are equal, also if one is written differently in JSON.
-func Same(a, b string) bool { return same(a, b) }
-
 // content returns the declaration as names and values.
 func (t *Topic) content() map[string]any {
 	declared := map[string]any{}
@@ -309,7 +292,7 @@ func readable(value string) any {
 	if err := json.Unmarshal([]byte(value), &read); err != nil {
 		return value
 	}
-	if text, err := anyText(read); err != nil || !same(text, value) {
+	if text, err := anyText(read); err != nil || !Same(text, value) {
 		return value
 	}
 	return read

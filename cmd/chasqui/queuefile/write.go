@@ -201,7 +201,7 @@ func (a attribute) write(value string) any {
 		forms = append(forms, document)
 	}
 	for _, form := range forms {
-		if read, err := a.read(form); err == nil && same(read, value) {
+		if read, err := a.read(form); err == nil && Same(read, value) {
 			return form
 		}
 	}

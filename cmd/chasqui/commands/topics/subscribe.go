@@ -334,10 +334,9 @@ func subscription(ctx context.Context, c *access.Connection, arn string) (*Subsc
 // subscriptions returns all subscriptions of a topic. Those that wait for their endpoint have no ARN and no settings.
 func subscriptions(ctx context.Context, c *access.Connection, topic string) ([]Subscription, error) {
 	lines := []Subscription{}
-	for token := (*string)(nil); ; {
-		page, err := c.Topics.ListSubscriptionsByTopic(
-			ctx, &sns.ListSubscriptionsByTopicInput{TopicArn: &topic, NextToken: token},
-		)
+	request := &sns.ListSubscriptionsByTopicInput{TopicArn: &topic}
+	for pages := sns.NewListSubscriptionsByTopicPaginator(c.Topics, request); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, c.Explain("list the subscriptions of "+access.QueueName(topic), err)
 		}
@@ -346,9 +345,6 @@ func subscriptions(ctx context.Context, c *access.Connection, topic string) ([]S
 				Subscriber: aws.ToString(one.Endpoint), Protocol: aws.ToString(one.Protocol),
 				ARN: aws.ToString(one.SubscriptionArn),
 			})
-		}
-		if token = page.NextToken; aws.ToString(token) == "" {
-			break
 		}
 	}
 	arns := make([]string, len(lines))
