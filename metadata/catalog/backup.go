@@ -67,10 +67,10 @@ func (b *Backups) Fields(f *msgpack.Fields) {
 		f.Record(&b.Turns)
 	}
 	if optional > 1 {
-		f.List(&b.Written, writtenBackupsMax, func(f *msgpack.Fields, w *WrittenBackup) { f.Record(w) })
+		f.Records(&b.Written, writtenBackupsMax)
 	}
 	if optional > 2 {
-		f.List(&b.Reports, BackupReportsMax, func(f *msgpack.Fields, r *BackupReport) { f.Record(r) })
+		f.Records(&b.Reports, BackupReportsMax)
 	}
 	if optional > 3 {
 		f.Record(&b.Keyring)

@@ -43,9 +43,7 @@ func (b *ImportedFields) Fields(f *msgpack.Fields) {
 	f.Bool(&b.DedupPerGroup)
 	f.Record(&b.SuspendedURLs)
 	if optional > 0 {
-		f.List(&b.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
-			f.Number(partition, PartitionsMax-1)
-		})
+		f.List(&b.Grown, PartitionsMax, partitionNumber)
 	}
 	if optional > 1 {
 		f.Int64(&b.ImportDurationMs)

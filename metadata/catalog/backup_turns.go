@@ -39,7 +39,7 @@ func (t *BackupTurns) Fields(f *msgpack.Fields) {
 	f.Uint64(&t.Holder)
 	f.Uint64(&t.Count)
 	f.Uint64(&t.Version)
-	f.List(&t.Destinations, destinationsMax, func(f *msgpack.Fields, d *DestinationTimes) { f.Record(d) })
+	f.Records(&t.Destinations, destinationsMax)
 }
 
 // Destination returns the record of the destination with an ID. Its times are 0 if the destination is unknown.

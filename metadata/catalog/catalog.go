@@ -250,14 +250,7 @@ func (c *Catalog) ListSources(account, deadLetter, after string, limit int) (que
 }
 
 // Tombstones returns the tombstones of deleted queues, in the order in which they expire.
-func (c *Catalog) Tombstones() []*Tombstone {
-	all := make([]*Tombstone, 0, c.tombstones.Len())
-	c.tombstones.Ascend(func(t *Tombstone) bool {
-		all = append(all, t)
-		return true
-	})
-	return all
-}
+func (c *Catalog) Tombstones() []*Tombstone { return slices.Collect(ascending(c.tombstones)) }
 
 // ListAll returns up to limit queues of all accounts, sorted by account and name. It starts after the queue that
 // account and name identify. more reports whether there is another page.
@@ -268,9 +261,7 @@ func (c *Catalog) ListAll(account, name string, limit int) (queues []*Queue, mor
 // ListPushed is like ListAll, but returns only queues that push their messages to a URL (PushUrl) or fetch messages
 // from an external queue (SourceUrl).
 func (c *Catalog) ListPushed(account, name string, limit int) (queues []*Queue, more bool) {
-	pushed := func(yield func(*Queue) bool) {
-		c.pushOrSourceQueues.AscendGreaterOrEqual(&Queue{Account: account, Name: name}, yield)
-	}
+	pushed := ascendingFrom(c.pushOrSourceQueues, &Queue{Account: account, Name: name})
 	return listAfter(pushed, account, name, limit)
 }
 
@@ -321,12 +312,7 @@ func (c *Catalog) Host(id string) (*Host, bool) { return c.hosts.Get(&Host{ID: i
 
 // Hosts returns all registered backend hosts, sorted by ID.
 func (c *Catalog) Hosts() []*Host {
-	all := make([]*Host, 0, c.hosts.Len())
-	c.hosts.Ascend(func(h *Host) bool {
-		all = append(all, h)
-		return true
-	})
-	return all
+	return slices.AppendSeq(make([]*Host, 0, c.hosts.Len()), ascending(c.hosts))
 }
 
 // Slots returns the replicas of each slot of this cell, indexed by slot number. The result is empty until slots are

@@ -123,11 +123,10 @@ func (c *Catalog) PartitionsIn(cell *Cell) (sum int) {
 // RestorableIn returns how many deleted queues can still be restored, and have a partition in the cell. It scans all
 // deleted queues.
 func (c *Catalog) RestorableIn(cell *Cell) (count int) {
-	c.tombstones.Ascend(func(t *Tombstone) bool {
+	for t := range ascending(c.tombstones) {
 		if t.isRestorable(c.nowMs) && slices.ContainsFunc(t.Queue.Slots, cell.Has) {
 			count++
 		}
-		return true
-	})
+	}
 	return count
 }

@@ -214,18 +214,17 @@ func (c *Catalog) lastDeleted(account, name string) (last *Tombstone) {
 }
 
 // deletedWithID returns the tombstone of the queue with this name and ID, or nil.
-func (c *Catalog) deletedWithID(account, name string, id uint64) (found *Tombstone) {
+func (c *Catalog) deletedWithID(account, name string, id uint64) *Tombstone {
 	start := &Tombstone{Queue: &Queue{Account: account, Name: name}}
-	c.tombstonesByName.AscendGreaterOrEqual(start, func(t *Tombstone) bool {
+	for t := range ascendingFrom(c.tombstonesByName, start) {
 		if t.Queue.Account != account || t.Queue.Name != name {
-			return false
+			break
 		}
 		if t.Queue.ID == id {
-			found = t
+			return t
 		}
-		return found == nil
-	})
-	return found
+	}
+	return nil
 }
 
 // Restorable returns up to limit deleted queues of an account that can still be restored, and whose names begin with
@@ -233,15 +232,14 @@ func (c *Catalog) deletedWithID(account, name string, id uint64) (found *Tombsto
 func (c *Catalog) Restorable(account, prefix string, limit int) []*Tombstone {
 	var all []*Tombstone
 	start := &Tombstone{Queue: &Queue{Account: account, Name: prefix}}
-	c.tombstonesByName.AscendGreaterOrEqual(start, func(t *Tombstone) bool {
+	for t := range ascendingFrom(c.tombstonesByName, start) {
 		if t.Queue.Account != account || !strings.HasPrefix(t.Queue.Name, prefix) || len(all) == limit {
-			return false
+			break
 		}
 		if t.isRestorable(c.nowMs) {
 			all = append(all, t)
 		}
-		return true
-	})
+	}
 	return all
 }
 

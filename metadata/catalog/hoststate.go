@@ -138,12 +138,11 @@ func (c *Catalog) hostRemovalBlocker(id string, state State) string {
 // forgetEarliestRemovalIfFull forgets the earliest removal if the catalog has reached removedHostsMax.
 func (c *Catalog) forgetEarliestRemovalIfFull() {
 	var removed []*HostState
-	c.hostStates.Ascend(func(h *HostState) bool {
+	for h := range ascending(c.hostStates) {
 		if h.State == Removed {
 			removed = append(removed, h)
 		}
-		return true
-	})
+	}
 	if len(removed) >= removedHostsMax {
 		earliest := slices.MinFunc(removed, func(a, b *HostState) int { return int(a.Version) - int(b.Version) })
 		c.hostStates.Delete(earliest)

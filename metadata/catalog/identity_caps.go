@@ -83,13 +83,7 @@ func (c *Caps) Fields(f *msgpack.Fields) {
 }
 
 // CappedAccounts returns the accounts that have a cap.
-func (c *Catalog) CappedAccounts() (accounts []*Identity) {
-	c.identities.capped.Ascend(func(i *Identity) bool {
-		accounts = append(accounts, i)
-		return true
-	})
-	return accounts
-}
+func (c *Catalog) CappedAccounts() []*Identity { return slices.Collect(ascending(c.identities.capped)) }
 
 // setCaps adds each cap that has changed to an audit event. next has the new caps, and before the old ones.
 func (e *Event) setCaps(next, before *Caps) {

@@ -77,15 +77,13 @@ func (c *Catalog) Identity(id IdentityID) (*Identity, bool) {
 // A reader gets all identities if it starts with version 0, and continues with the version of the last record that it
 // received. It must poll again within DeletedKeep. Otherwise it may miss deletions, and must start again with 0.
 func (c *Catalog) IdentityChanges(afterVersion uint64, limit int) (changed []*Identity, more bool) {
-	c.identities.changes.AscendGreaterOrEqual(&Identity{Version: afterVersion + 1}, func(i *Identity) bool {
+	for i := range ascendingFrom(c.identities.changes, &Identity{Version: afterVersion + 1}) {
 		if len(changed) == limit {
-			more = true
-			return false
+			return changed, true
 		}
 		changed = append(changed, i)
-		return true
-	})
-	return changed, more
+	}
+	return changed, false
 }
 
 // LastVersion returns the version of the latest change of queues, hosts or identities.
@@ -168,16 +166,15 @@ func (c *Catalog) activeKeys(owner IdentityID) int {
 
 // keysOf returns the access keys of a user, or the root keys of an account. In byID they directly follow their owner.
 func (c *Catalog) keysOf(owner IdentityID) (keys []*Identity) {
-	c.identities.byID.AscendGreaterOrEqual(&Identity{IdentityID: owner}, func(i *Identity) bool {
+	for i := range ascendingFrom(c.identities.byID, &Identity{IdentityID: owner}) {
 		if i.IdentityID == owner {
-			return true
+			continue
 		}
 		if i.Key == "" || i.owner() != owner {
-			return false
+			break
 		}
 		keys = append(keys, i)
-		return true
-	})
+	}
 	return keys
 }
 

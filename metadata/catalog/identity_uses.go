@@ -135,15 +135,13 @@ func (s *keyUses) put(h *keyHistory) {
 // LastUses returns up to limit records of the keys whose IDs are at least from, sorted by key. next is where the next
 // page begins, or "".
 func (c *Catalog) LastUses(from string, limit int) (page []LastUse, next string) {
-	c.keyUses.byKey.AscendGreaterOrEqual(&keyHistory{LastUse: LastUse{Key: from}}, func(h *keyHistory) bool {
+	for h := range ascendingFrom(c.keyUses.byKey, &keyHistory{Key: from}) {
 		if len(page) == limit {
-			next = h.Key
-			return false
+			return page, h.Key
 		}
 		page = append(page, h.LastUse)
-		return true
-	})
-	return page, next
+	}
+	return page, ""
 }
 
 // KeyUses returns up to limit uses of the key from.Key, beginning at from. next is where the next page begins, or nil.
@@ -240,13 +238,11 @@ func (h *keyHistory) after(endMs int64) keyHistory {
 
 // forgetOldestKeyUses forgets the oldest tenth of all uses, and the deleted keys that then have none.
 func (c *Catalog) forgetOldestKeyUses() {
-	var histories []*keyHistory
+	histories := slices.Collect(ascending(c.keyUses.byKey))
 	var uses []*KeyUse
-	c.keyUses.byKey.Ascend(func(h *keyHistory) bool {
-		histories = append(histories, h)
+	for _, h := range histories {
 		uses = append(uses, h.uses...)
-		return true
-	})
+	}
 	endMs := endOfOldestTenth(uses)
 	for _, h := range histories {
 		rest := h.after(endMs)

@@ -72,31 +72,28 @@ func newDataKeys() *btree.BTreeG[*DataKey] {
 
 // DataKeys returns the data keys of an account.
 func (c *Catalog) DataKeys(account string) (keys []*DataKey) {
-	c.dataKeys.AscendGreaterOrEqual(&DataKey{Account: account}, func(k *DataKey) bool {
+	for k := range ascendingFrom(c.dataKeys, &DataKey{Account: account}) {
 		if k.Account != account {
-			return false
+			break
 		}
 		keys = append(keys, k)
-		return true
-	})
+	}
 	return keys
 }
 
 // AllDataKeys returns up to limit data keys of all accounts, sorted by account and KMS key. It starts after the key
 // that account and kms identify. more reports whether there is another page.
 func (c *Catalog) AllDataKeys(account, kms string, limit int) (keys []*DataKey, more bool) {
-	c.dataKeys.AscendGreaterOrEqual(&DataKey{Account: account, KMS: kms}, func(k *DataKey) bool {
+	for k := range ascendingFrom(c.dataKeys, &DataKey{Account: account, KMS: kms}) {
 		if k.Account == account && k.KMS == kms {
-			return true
+			continue
 		}
 		if len(keys) == limit {
-			more = true
-			return false
+			return keys, true
 		}
 		keys = append(keys, k)
-		return true
-	})
-	return keys, more
+	}
+	return keys, false
 }
 
 // setDataKey creates or replaces a data key.

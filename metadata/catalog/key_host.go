@@ -158,12 +158,11 @@ func (s *hostKeys) revoke(k *revokedKey) {
 
 // find returns the records for which f is true, sorted by ID.
 func (s *hostKeys) find(f func(*HostKey) bool) (found []*HostKey) {
-	s.known.Ascend(func(k *HostKey) bool {
+	for k := range ascending(s.known) {
 		if f(k) {
 			found = append(found, k)
 		}
-		return true
-	})
+	}
 	return found
 }
 
@@ -180,24 +179,22 @@ func (s *hostKeys) isRevoked(fingerprint string) (revoked bool) {
 // HostKeys returns all keys and open invitations sorted by ID, and the fingerprints of the revoked keys. version is
 // that of the latest change to the set of accepted keys, or 0 as long as no key has been stored or revoked.
 func (c *Catalog) HostKeys() (keys []*HostKey, revoked []string, version uint64) {
-	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
+	for k := range ascending(c.hostKeys.revoked) {
 		if k.fingerprint != "" {
 			revoked = append(revoked, k.fingerprint)
 		}
-		return true
-	})
+	}
 	return c.hostKeys.all(), revoked, c.hostKeys.version
 }
 
 // FormerHostKeys returns the revoked keys and the withdrawn invitations, the earliest first. Only ID, Role and
 // Fingerprint are set. Revocations by releases before level 9 are missing.
 func (c *Catalog) FormerHostKeys() (keys []*HostKey) {
-	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
+	for k := range ascending(c.hostKeys.revoked) {
 		if k.id != "" {
 			keys = append(keys, &HostKey{ID: k.id, Role: k.role, Fingerprint: k.fingerprint})
 		}
-		return true
-	})
+	}
 	return keys
 }
 

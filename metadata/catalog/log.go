@@ -99,7 +99,7 @@ func (c *Catalog) prepareConsumerGroup(command *Command, group *Attributes) (log
 	}
 	group.Partitions = len(log.Slots)
 	if name, reason := group.checkPartitions(len(log.Slots)); name != "" {
-		return nil, &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+		return nil, invalidAttribute(name, reason)
 	}
 	if !command.Patch.has(attributeNameRetention) {
 		group.MessageRetentionPeriod = consumerGroupRetentionSeconds
@@ -119,19 +119,17 @@ func (c *Catalog) prepareConsumerGroup(command *Command, group *Attributes) (log
 
 // findLogForGroup returns the log that a new consumer group will read, or a rejection.
 func (c *Catalog) findLogForGroup(account string, patch *Patch, group *Attributes) (*Queue, *Result) {
-	reject := func(name, reason string) (*Queue, *Result) {
-		return nil, &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
-	}
 	log, ok := c.Queue(account, group.Log)
 	switch {
 	case !ok || !log.IsLog():
-		return reject("Log", fmt.Sprintf("there is no log %s (ChasquiRetention=log)", group.Log))
+		return nil, invalidAttribute("Log", fmt.Sprintf("there is no log %s (ChasquiRetention=log)", group.Log))
 	case log.FIFO != group.FifoQueue:
-		return reject("Log", "a consumer group must be of the same type as its log, FIFO or standard")
+		return nil, invalidAttribute("Log", "a consumer group must be of the same type as its log, FIFO or standard")
 	case patch.has(attributeNamePartitions) && group.Partitions != len(log.Slots):
-		return reject(attributeNamePartitions, fmt.Sprintf("a consumer group has as many as its log, %d", len(log.Slots)))
+		return nil, invalidAttribute(attributeNamePartitions,
+			fmt.Sprintf("a consumer group has as many as its log, %d", len(log.Slots)))
 	case len(c.consumerGroups[log.ID]) >= GroupsMax:
-		return reject("Log", fmt.Sprintf("the log has %d consumer groups, its limit", GroupsMax))
+		return nil, invalidAttribute("Log", fmt.Sprintf("the log has %d consumer groups, its limit", GroupsMax))
 	}
 	return log, nil
 }
@@ -142,8 +140,7 @@ func (c *Catalog) findLogForGroup(account string, patch *Patch, group *Attribute
 func (c *Catalog) checkConsumerGroupDelay(oldDelay int, next *Attributes) *Result {
 	setsNewDelay := next.DelaySeconds != 0 && next.DelaySeconds != oldDelay
 	if !c.old.allowsGroupDelay && next.isConsumerGroup() && setsNewDelay {
-		return &Result{Code: InvalidAttribute, Attribute: "DelaySeconds",
-			Detail: "set it on the log, which delays the messages for all its consumer groups"}
+		return invalidAttribute("DelaySeconds", "set it on the log, which delays the messages for all its consumer groups")
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"chasqui/node/msgpack"
@@ -144,12 +145,7 @@ func (c *Catalog) endMigrationOfQueue(queueID uint64, done bool) {
 
 // Migrations returns the migrations in progress, in the order in which they began.
 func (c *Catalog) Migrations() []*Migration {
-	all := make([]*Migration, 0, len(c.migrations))
-	for _, m := range c.migrations {
-		all = append(all, m)
-	}
-	slices.SortFunc(all, func(a, b *Migration) int { return cmp.Compare(a.ID, b.ID) })
-	return all
+	return slices.SortedFunc(maps.Values(c.migrations), func(a, b *Migration) int { return cmp.Compare(a.ID, b.ID) })
 }
 
 // Migration returns the migration of the queue with this ID, or nil.
@@ -174,7 +170,7 @@ func (m *Migration) Fields(f *msgpack.Fields) {
 	f.Uint64(&m.QueueID)
 	f.String(&m.Account, AccountBytesMax)
 	f.String(&m.Name, NameBytesMax)
-	f.Number(&m.Partition, PartitionsMax-1)
+	partitionNumber(f, &m.Partition)
 	slotNumber(f, &m.From)
 	slotNumber(f, &m.To)
 	f.String(&m.Reason, reasonBytesMax)

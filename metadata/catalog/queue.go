@@ -131,9 +131,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	if optional > 2 {
 		f.Uint64(&q.PlacementVersion)
 		f.Uint64(&q.AsOf)
-		f.List(&q.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
-			f.Number(partition, PartitionsMax-1)
-		})
+		f.List(&q.Grown, PartitionsMax, partitionNumber)
 	}
 	if optional > 5 { // the five optional fields above come first
 		f.Int64(&q.ImportedMs)
@@ -151,6 +149,8 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 
 // slotNumber encodes or decodes the number of a slot.
 func slotNumber(f *msgpack.Fields, slot *uint16) { f.Number(slot, SlotNumbersMax-1) }
+
+func partitionNumber(f *msgpack.Fields, partition *uint16) { f.Number(partition, PartitionsMax-1) }
 
 // stringMap encodes or decodes a map of up to limit entries as a list: key, value, key, value, sorted by key.
 func stringMap(f *msgpack.Fields, m *map[string]string, limit, keyBytesMax, valueBytesMax int) {

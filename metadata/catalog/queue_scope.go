@@ -21,7 +21,7 @@ func (c *Catalog) changeScope(q, next *Queue) *Result {
 	}
 	perGroup := next.Attributes.DeduplicationScope == ScopeMessageGroup
 	if !perGroup && len(q.Slots) > 1 && !q.IsGroup() { // as in checkNewQueue
-		return &Result{Code: InvalidAttribute, Attribute: "DeduplicationScope", Detail: needsGroupScope}
+		return invalidAttribute("DeduplicationScope", needsGroupScope)
 	}
 
 	isPending := c.nowMs < q.DedupScopeFromMs

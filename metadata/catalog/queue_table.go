@@ -83,9 +83,7 @@ func (t queueTable) delete(q *Queue) { t.tree.Delete(newEncodedQueue(q.Account, 
 
 // encodedFrom iterates over the records from this account and name on. It is for scans that skip most records.
 func (t queueTable) encodedFrom(account, name string) iter.Seq[encodedQueue] {
-	return func(yield func(encodedQueue) bool) {
-		t.tree.AscendGreaterOrEqual(newEncodedQueue(account, name, nil), yield)
-	}
+	return ascendingFrom(t.tree, newEncodedQueue(account, name, nil))
 }
 
 // from iterates over the queues from this account and name on.

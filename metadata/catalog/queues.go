@@ -95,7 +95,7 @@ func (c *Catalog) checkCreation(command *Command, attributes *Attributes) *Resul
 	}
 
 	if name, reason := attributes.check(); name != "" {
-		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+		return invalidAttribute(name, reason)
 	}
 	if command.Kind != KindImportQueue { // a queue from a backup is exempt from newer rules
 		if rejection := c.checkNewQueue(command.Account, attributes); rejection != nil {
@@ -104,7 +104,7 @@ func (c *Catalog) checkCreation(command *Command, attributes *Attributes) *Resul
 	}
 	// A queue from a backup may have gained partitions since its creation. Its attributes must allow that.
 	if !command.Imported.validFor(attributes) {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: "the queue cannot have grown so"}
+		return invalidAttribute(attributeNamePartitions, "the queue cannot have grown so")
 	}
 
 	if c.queues.len() >= QueuesMax {
@@ -115,8 +115,7 @@ func (c *Catalog) checkCreation(command *Command, attributes *Attributes) *Resul
 	}
 	// In a sharded catalog, a log and its consumer groups could end up in different shards.
 	if c.shard > 0 && attributes.isLogOrGroup() {
-		return &Result{Code: InvalidAttribute, Attribute: "Retention",
-			Detail: "an installation whose queues are in shards (--shards) has no logs yet"}
+		return invalidAttribute("Retention", "an installation whose queues are in shards (--shards) has no logs yet")
 	}
 	return nil
 }
@@ -128,7 +127,7 @@ func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	// group is exempt, because its log determines its partitions.
 	dedupsAcrossPartitions := a.FifoQueue && a.Partitions > 1 && a.DeduplicationScope != ScopeMessageGroup
 	if !c.old.dedupsAcrossPartitions && dedupsAcrossPartitions && !a.isConsumerGroup() {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: needsGroupScope}
+		return invalidAttribute(attributeNamePartitions, needsGroupScope)
 	}
 	if rejection := c.checkConsumerGroupDelay(0, a); rejection != nil { // 0: a new queue has no previous delay
 		return rejection
@@ -199,7 +198,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 // standard queue. Otherwise it returns nil.
 func (c *Catalog) checkPatch(q *Queue, patch *Patch) *Result {
 	if attr := patch.firstImmutableChange(&q.Attributes); attr != nil {
-		rejection := &Result{Code: InvalidAttribute, Attribute: attr.Name, Detail: attr.ImmutableReason}
+		rejection := invalidAttribute(attr.Name, attr.ImmutableReason)
 		if c.old.firstPartitionsText && attr.Name == attributeNamePartitions {
 			rejection.Detail = "the number of partitions is fixed at creation"
 		}
@@ -207,7 +206,7 @@ func (c *Catalog) checkPatch(q *Queue, patch *Patch) *Result {
 	}
 	if !q.FIFO {
 		if name := patch.firstFifoOnly(); name != "" {
-			return &Result{Code: InvalidAttribute, Attribute: name, Detail: "it can be specified only for a FIFO queue"}
+			return invalidAttribute(name, "it can be specified only for a FIFO queue")
 		}
 	}
 	return nil
@@ -216,10 +215,10 @@ func (c *Catalog) checkPatch(q *Queue, patch *Patch) *Result {
 // checkChangedAttributes returns a rejection if the existing queue q cannot get the attributes next, or nil.
 func (c *Catalog) checkChangedAttributes(q *Queue, next *Attributes) *Result {
 	if name, reason := next.check(); name != "" {
-		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+		return invalidAttribute(name, reason)
 	}
 	if name, reason := next.checkPartitions(len(q.Slots)); name != "" {
-		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+		return invalidAttribute(name, reason)
 	}
 	if rejection := c.checkConsumerGroupDelay(q.Attributes.DelaySeconds, next); rejection != nil {
 		return rejection

@@ -94,6 +94,11 @@ func rejected(code Code, format string, args ...any) *Result {
 	return &Result{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
+// invalidAttribute returns the rejection of an attribute's value.
+func invalidAttribute(name, reason string) *Result {
+	return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+}
+
 const detailBytesMax = 1024
 
 // Fields implements msgpack.Record.

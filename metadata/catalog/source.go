@@ -16,9 +16,6 @@ import (
 // checkSource checks the rules about sources when the queue q is to get the attributes in next. It returns a rejection
 // or nil. For a new queue, q has only Account.
 func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
-	reject := func(name, reason string) *Result {
-		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
-	}
 	before := &q.Attributes
 	changesExistingDelay := before.DelaySeconds != 0 && next.DelaySeconds != before.DelaySeconds
 	// A new queue has no Slots yet. In an existing one, they include the partitions that were added after its creation.
@@ -27,16 +24,16 @@ func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
 	case c.old.uncheckedSources:
 		return nil
 	case next.SourceUrl == "" && next.SourceLook != "": // SourceLook starts a check whether the source is empty
-		return reject("SourceLook", "the queue has no source")
+		return invalidAttribute("SourceLook", "the queue has no source")
 	case next.SourceUrl == "":
 		return nil
 	case next.FifoQueue && before.SourceUrl != "" && changesExistingDelay:
-		return reject("DelaySeconds", "the delayed messages of a FIFO queue cannot get another delay while it has a "+
-			"source: end the move first")
+		return invalidAttribute("DelaySeconds", "the delayed messages of a FIFO queue cannot get another delay while it "+
+			"has a source: end the move first")
 	case next.sameSource(before): // a source that the queue already has is not checked again
 		return nil
 	case next.deduplicatesWithSource() && partitions > 1:
-		return reject(attributeNameSourceURL, reasonNeedsOnePartition)
+		return invalidAttribute(attributeNameSourceURL, reasonNeedsOnePartition)
 	}
 
 	// Look for a queue of the account with the same source.
@@ -46,7 +43,7 @@ func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
 			return false
 		}
 		if next.sameSource(&other.Attributes) {
-			rejection = reject(attributeNameSourceURL, fmt.Sprintf(reasonSharedSource, other.Name))
+			rejection = invalidAttribute(attributeNameSourceURL, fmt.Sprintf(reasonSharedSource, other.Name))
 		}
 		return rejection == nil
 	})

@@ -150,11 +150,7 @@ func (c *Catalog) checkTopic(command *Command) *Result {
 	topic, id := ParseTopicRecord(command.Name)
 	belongsToTopic := topic != ""
 	if belongsToTopic != command.Patch.has(attributeNameTopic) {
-		return &Result{
-			Code:      InvalidAttribute,
-			Attribute: attributeNameTopic,
-			Detail:    "only the records of topics and subscriptions have it",
-		}
+		return invalidAttribute(attributeNameTopic, "only the records of topics and subscriptions have it")
 	}
 	if id == "" { // the record is no subscription
 		return nil
