@@ -42,6 +42,23 @@ func startHeartbeats[T any, P msgpack.RecordOf[T]](
 	s.startMissingTasks()
 }
 
+// startReports is startHeartbeats for a sender that ignores errors. Nothing is sent while report returns nil.
+func startReports[R, T any, PR msgpack.RecordOf[R], P msgpack.RecordOf[T]](config heartbeatConfig, report func() PR,
+	onResponse func(P)) {
+	config.message = func() msgpack.Record {
+		if r := report(); r != nil {
+			return r
+		}
+		return nil // a nil interface, and not a nil pointer
+	}
+	startHeartbeats(config, func(_ string, response P, err error) (pause time.Duration) {
+		if err == nil {
+			onResponse(response)
+		}
+		return regularInterval
+	})
+}
+
 // heartbeatSender is the state of the tasks that startHeartbeats starts.
 type heartbeatSender[T any, P msgpack.RecordOf[T]] struct {
 	heartbeatConfig

@@ -91,22 +91,10 @@ type CellStatus struct {
 // stopped.
 func StartCellReports(host node.Host, caller Caller, hosts Hosts, report func() *CellReport,
 	onResponse func(*CellResponse)) {
-	message := func() msgpack.Record {
-		if r := report(); r != nil {
-			return r
-		}
-		return nil // a nil interface, and not a nil *CellReport
-	}
 	config := heartbeatConfig{
-		host: host, tasks: host.Tasks, caller: caller, hosts: hosts, method: MethodReport,
-		interval: ReportInterval, message: message,
+		host: host, tasks: host.Tasks, caller: caller, hosts: hosts, method: MethodReport, interval: ReportInterval,
 	}
-	startHeartbeats(config, func(_ string, response *CellResponse, err error) (pause time.Duration) {
-		if err == nil {
-			onResponse(response)
-		}
-		return regularInterval
-	})
+	startReports(config, report, onResponse)
 }
 
 // CellTopology asks any manager of a cell for the cell's topology. Error: ErrUnavailable.

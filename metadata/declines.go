@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"math"
-
 	"chasqui/metadata/catalog"
 	"chasqui/node/msgpack"
 )
@@ -31,9 +29,7 @@ func (d *Declines) Any() bool { return d.Isolated || len(d.Duties) > 0 }
 func (d *Declines) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Bool(&d.Isolated)
-	f.List(&d.Duties, DeclinesMax, func(f *msgpack.Fields, duty *uint32) {
-		f.Number(duty, math.MaxUint32)
-	})
+	f.List(&d.Duties, DeclinesMax, (*msgpack.Fields).Uint32)
 }
 
 // Decliner is a frontend that declines duties.

@@ -45,34 +45,27 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, allSh
 		}
 	case MethodSubscriptions:
 		var request SubscriptionsRequest
-		if err := msgpack.Decode(body, &request); err != nil {
-			return 0, false, err
-		}
+		err = msgpack.Decode(body, &request)
 		shard = ring.Route(request.After.Account, request.After.Name)
 	case MethodGetQueue, MethodRecentQueue, MethodDeletedQueue:
 		var key QueueKey
-		if err := msgpack.Decode(body, &key); err != nil {
-			return 0, false, err
-		}
+		err = msgpack.Decode(body, &key)
 		shard = ring.Route(key.Account, key.Name)
 	case MethodLocateQueue: // routed by the queue's ID, because backend hosts do not always know its name
 		var request LocateQueueRequest
-		if err := msgpack.Decode(body, &request); err != nil {
-			return 0, false, err
-		}
+		err = msgpack.Decode(body, &request)
 		shard = catalog.ShardOf(request.ID) // the high bits of the ID
 	case MethodRecords:
 		var request RecordsRequest
-		if err := msgpack.Decode(body, &request); err != nil {
-			return 0, false, err
-		}
+		err = msgpack.Decode(body, &request)
 		shard = request.Shard
 	case MethodEvents:
 		var request EventsRequest
-		if err := msgpack.Decode(body, &request); err != nil {
-			return 0, false, err
-		}
+		err = msgpack.Decode(body, &request)
 		shard = request.Shard
+	}
+	if err != nil {
+		return 0, false, err
 	}
 	if shard > len(ring.Shards) {
 		return 0, false, fmt.Errorf("there is no shard %d, the last is %d", shard, len(ring.Shards))
@@ -129,10 +122,7 @@ func mergeDeleted(responses [][]byte, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all DeletedResponse
-	for _, page := range pages {
-		all = append(all, page...)
-	}
+	all := slices.Concat(pages...)
 	slices.SortFunc(all, func(a, b DeletedQueue) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), a.Deleted.Compare(b.Deleted), cmp.Compare(a.ID, b.ID))
 	})

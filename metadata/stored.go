@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -84,22 +83,10 @@ type AccountCaps struct {
 // stopped.
 func StartStoredReports(host node.Host, tasks *node.Tasks, caller Caller, hosts Hosts, report func() *StoredReport,
 	onResponse func(*StoredResponse)) {
-	message := func() msgpack.Record {
-		if r := report(); r != nil {
-			return r
-		}
-		return nil // a nil interface, and not a nil *StoredReport
-	}
 	config := heartbeatConfig{
-		host: host, tasks: tasks, caller: caller, hosts: hosts, method: MethodStored,
-		interval: HeartbeatInterval, message: message,
+		host: host, tasks: tasks, caller: caller, hosts: hosts, method: MethodStored, interval: HeartbeatInterval,
 	}
-	startHeartbeats(config, func(_ string, response *StoredResponse, err error) (pause time.Duration) {
-		if err == nil {
-			onResponse(response)
-		}
-		return regularInterval
-	})
+	startReports(config, report, onResponse)
 }
 
 // Fields encodes or decodes the map as a list of (account, name, bytes).

@@ -201,13 +201,9 @@ func (s *Server) queueInShards(ctx context.Context, account string, includeDelet
 	if ring == nil {
 		return "", nil
 	}
-	request := msgpack.Encode(&metadata.ListRequest{Account: account, Limit: 1})
-	body, err := s.queryAllShards(ctx, len(ring.Shards), metadata.MethodListQueues, request)
-	if err != nil {
-		return "", err
-	}
+	request := &metadata.ListRequest{Account: account, Limit: 1}
 	var existing metadata.ListResponse
-	if err := msgpack.Decode(body, &existing); err != nil {
+	if err := s.listInShards(ctx, ring, metadata.MethodListQueues, request, &existing); err != nil {
 		return "", err
 	}
 	if len(existing.Names) > 0 {
@@ -217,15 +213,21 @@ func (s *Server) queueInShards(ctx context.Context, account string, includeDelet
 		return "", nil
 	}
 
-	body, err = s.queryAllShards(ctx, len(ring.Shards), metadata.MethodListDeleted, request)
-	if err != nil {
-		return "", err
-	}
 	var deleted metadata.DeletedResponse
-	if err := msgpack.Decode(body, &deleted); err != nil || len(deleted) == 0 {
+	if err := s.listInShards(ctx, ring, metadata.MethodListDeleted, request, &deleted); err != nil || len(deleted) == 0 {
 		return "", err
 	}
 	return deleted[0].Name, nil
+}
+
+// listInShards sends a request to all shards, and decodes their merged lists into response.
+func (s *Server) listInShards(ctx context.Context, ring *catalog.Ring, method rpc.Method,
+	request, response msgpack.Record) error {
+	body, err := s.queryAllShards(ctx, len(ring.Shards), method, msgpack.Encode(request))
+	if err != nil {
+		return err
+	}
+	return msgpack.Decode(body, response)
 }
 
 // topicInShards returns the display name of any SNS topic that an account has in the shards, or "" if it has none. The
@@ -236,13 +238,9 @@ func (s *Server) topicInShards(ctx context.Context, account string) (string, err
 		return "", nil
 	}
 	// The limit is 2 because one of the names may be the internal catalog.SignerTopic, which does not count.
-	request := msgpack.Encode(&metadata.ListRequest{Account: account, Prefix: catalog.TopicRecord(""), Limit: 2})
-	body, err := s.queryAllShards(ctx, len(ring.Shards), metadata.MethodListQueues, request)
-	if err != nil {
-		return "", err
-	}
+	request := &metadata.ListRequest{Account: account, Prefix: catalog.TopicRecord(""), Limit: 2}
 	var topics metadata.ListResponse
-	if err := msgpack.Decode(body, &topics); err != nil {
+	if err := s.listInShards(ctx, ring, metadata.MethodListQueues, request, &topics); err != nil {
 		return "", err
 	}
 	for _, name := range topics.Names {

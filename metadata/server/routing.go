@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,10 +171,8 @@ func (s *Server) queryAllShards(ctx context.Context, shardCount int, method rpc.
 	s.host.Tasks.Each("ask a shard", shardCount, func(i int) {
 		responses[i], errs[i] = s.serveOrForward(ctx, i+1, method, body) // shards are numbered from 1
 	})
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(errs...); err != nil { // the first error
+		return nil, err
 	}
 	return metadata.Merge(method, body, responses)
 }

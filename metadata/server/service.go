@@ -33,10 +33,11 @@ func newCatalogService(server *Server, group *group, shard int) *catalogService 
 	return cs
 }
 
-// read calls f with the catalog after a read barrier, so f sees every write that was acknowledged before the call.
-func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) error {
+// read returns the response that f makes from the catalog after a read barrier, so f sees every write that was
+// acknowledged before the call.
+func (cs *catalogService) read[T any](ctx context.Context, f func(c *catalog.Catalog) *T) (*T, error) {
 	if err := cs.readBarrier(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	return cs.readWithoutBarrier(f)
 }
@@ -45,15 +46,15 @@ func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) 
 //
 // It fails if this catalog is the root of a sharded installation, which has no queues. A host that has just started can
 // route a request to the root by mistake, before it has learnt of the shards.
-func (cs *catalogService) readWithoutBarrier(f func(c *catalog.Catalog)) (err error) {
+func (cs *catalogService) readWithoutBarrier[T any](f func(c *catalog.Catalog) *T) (response *T, err error) {
 	cs.machine.read(func(c *catalog.Catalog) {
 		if c.Ring() != nil { // the ring maps queues to shards
 			err = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "the queues are in shards"}
 			return
 		}
-		f(c)
+		response = f(c)
 	})
-	return err
+	return response, err
 }
 
 // getQueue is a linearizable read of a queue's record.
@@ -75,95 +76,69 @@ func (cs *catalogService) recentQueue(ctx context.Context, key *metadata.QueueKe
 
 // deletedQueue returns the last record of a deleted queue that can be restored, or a result with the code NoSuchQueue.
 func (cs *catalogService) deletedQueue(ctx context.Context, key *metadata.QueueKey) (*catalog.Result, error) {
-	result := &catalog.Result{Code: catalog.NoSuchQueue}
-	err := cs.read(ctx, func(c *catalog.Catalog) {
+	return cs.read(ctx, func(c *catalog.Catalog) *catalog.Result {
 		if record, ok := c.DeletedQueue(key.Account, key.Name); ok {
-			result = &catalog.Result{Queue: record}
+			return &catalog.Result{Queue: record}
 		}
+		return &catalog.Result{Code: catalog.NoSuchQueue}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
 }
 
 // presentQueues returns those of the queues that exist or can be restored.
 func (cs *catalogService) presentQueues(ctx context.Context, keys *metadata.QueueKeys) (*metadata.QueueKeys, error) {
-	var present metadata.QueueKeys
-	err := cs.read(ctx, func(c *catalog.Catalog) {
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.QueueKeys {
+		var present metadata.QueueKeys
 		for _, key := range *keys {
 			if c.IsPresent(key.Account, key.Name) {
 				present = append(present, key)
 			}
 		}
+		return &present
 	})
-	return &present, err
 }
 
 // lookUp returns a queue's record from this host's catalog, or a result with the code NoSuchQueue.
 func (cs *catalogService) lookUp(key *metadata.QueueKey) (*catalog.Result, error) {
-	result := &catalog.Result{Code: catalog.NoSuchQueue}
-	err := cs.readWithoutBarrier(func(c *catalog.Catalog) {
+	return cs.readWithoutBarrier(func(c *catalog.Catalog) *catalog.Result {
 		q, ok := c.Queue(key.Account, key.Name)
 		if !ok {
-			return
+			return &catalog.Result{Code: catalog.NoSuchQueue}
 		}
 		record := *q // a copy, because the catalog's records are immutable
 		// AsOf tells backend hosts at which catalog version the record was read. That matters after a partition has migrated,
 		// because a record from before the migration still names the old slot. The old slot recognizes such a record by its
 		// AsOf, and so does not create the partition again.
 		record.AsOf = c.LastVersion()
-		result = &catalog.Result{Queue: &record}
+		return &catalog.Result{Queue: &record}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
 }
 
 // locateQueue finds a queue by its ID, even if it is deleted, and says whether one of its partitions is migrating.
 func (cs *catalogService) locateQueue(ctx context.Context,
 	request *metadata.LocateQueueRequest) (*metadata.QueueLocation, error) {
-	var location metadata.QueueLocation
-	err := cs.read(ctx, func(c *catalog.Catalog) {
-		location = metadata.QueueLocation{
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.QueueLocation {
+		return &metadata.QueueLocation{
 			Queue:     c.QueueByID(request.Account, request.Name, request.ID),
 			Migrating: c.Migration(request.ID) != nil,
 			AsOf:      c.LastVersion(),
 		}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &location, nil
 }
 
 // listQueues returns a page of the names of an account's queues.
 func (cs *catalogService) listQueues(ctx context.Context,
 	request *metadata.ListRequest) (*metadata.ListResponse, error) {
-	var queues []*catalog.Queue
-	var more bool
-	err := cs.read(ctx, func(c *catalog.Catalog) {
-		queues, more = c.List(request.Account, request.Prefix, request.After, request.Limit)
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.ListResponse {
+		return newListResponse(c.List(request.Account, request.Prefix, request.After, request.Limit))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return newListResponse(queues, more), nil
 }
 
 // listDeadLetterSources returns a page of the names of the queues that have a given dead-letter queue.
 func (cs *catalogService) listDeadLetterSources(ctx context.Context,
 	request *metadata.SourcesRequest) (*metadata.ListResponse, error) {
-	var queues []*catalog.Queue
-	var more bool
-	err := cs.read(ctx, func(c *catalog.Catalog) {
-		queues, more = c.ListSources(request.Account, request.DeadLetter, request.After, request.Limit)
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.ListResponse {
+		return newListResponse(c.ListSources(request.Account, request.DeadLetter, request.After, request.Limit))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return newListResponse(queues, more), nil
 }
 
 // newListResponse returns a response with the names of the queues. more says whether there is another page.
@@ -196,8 +171,8 @@ func (cs *catalogService) listPushed(ctx context.Context, after *metadata.QueueK
 // listDeleted returns an account's deleted queues that can still be restored.
 func (cs *catalogService) listDeleted(ctx context.Context,
 	request *metadata.ListRequest) (*metadata.DeletedResponse, error) {
-	var response metadata.DeletedResponse
-	err := cs.read(ctx, func(c *catalog.Catalog) {
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.DeletedResponse {
+		var response metadata.DeletedResponse
 		for _, tombstone := range c.Restorable(request.Account, request.Prefix, request.Limit) {
 			response = append(response, metadata.DeletedQueue{
 				ID:      tombstone.Queue.ID,
@@ -206,24 +181,17 @@ func (cs *catalogService) listDeleted(ctx context.Context,
 				Until:   time.UnixMilli(tombstone.RestorableUntilMs()),
 			})
 		}
+		return &response
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &response, nil
 }
 
 // records returns a page of the complete records of all queues, of all accounts.
 func (cs *catalogService) records(ctx context.Context,
 	request *metadata.RecordsRequest) (*metadata.RecordsResponse, error) {
-	var response metadata.RecordsResponse
-	err := cs.read(ctx, func(c *catalog.Catalog) {
-		response.Queues, response.More = c.ListAll(request.After.Account, request.After.Name, metadata.RecordsMax)
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.RecordsResponse {
+		queues, more := c.ListAll(request.After.Account, request.After.Name, metadata.RecordsMax)
+		return &metadata.RecordsResponse{Queues: queues, More: more}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &response, nil
 }
 
 // subscriptionsPerPage bounds the subscriptions in one response. Each can have a large filter policy.
@@ -232,16 +200,12 @@ const subscriptionsPerPage = 20
 // subscriptions returns a page of the subscriptions of an SNS topic. The catalog stores them as queue records.
 func (cs *catalogService) subscriptions(ctx context.Context,
 	request *metadata.SubscriptionsRequest) (*metadata.RecordsResponse, error) {
-	var response metadata.RecordsResponse
 	// The page begins after the record after.Name. That name includes the topic's name, so it also selects the topic.
 	after := &request.After
-	err := cs.read(ctx, func(c *catalog.Catalog) {
-		response.Queues, response.More = c.Subscriptions(after.Account, after.Name, request.Endpoint, subscriptionsPerPage)
+	return cs.read(ctx, func(c *catalog.Catalog) *metadata.RecordsResponse {
+		queues, more := c.Subscriptions(after.Account, after.Name, request.Endpoint, subscriptionsPerPage)
+		return &metadata.RecordsResponse{Queues: queues, More: more}
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &response, nil
 }
 
 // backups returns the state of backups and restores, in an encoding that the caller's release can decode. The root

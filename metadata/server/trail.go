@@ -89,12 +89,7 @@ func (g *group) wakeAuditLog() { g.auditLog.wake.Notify() }
 // Each command tells the other hosts which events are already logged (Command.LoggedUpTo), and a new leader continues
 // from there. It may log the latest events a second time. Readers can recognize the duplicates by their eventID.
 func (g *group) writeAuditLog(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-g.auditLog.wake:
-		}
+	for g.auditLog.wake.Wait(ctx) {
 		more := g.replica.IsLeader()
 		for more {
 			more = g.logNextEvents(ctx)
