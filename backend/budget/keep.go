@@ -10,8 +10,13 @@ import (
 // This file decides how much a partition may keep in memory, and when it may reload segments (batches of messages) from
 // disk. A partition may always keep what it may reload. Otherwise spills and reloads would undo each other.
 //
-// The rules get stricter as a queue exceeds its shares of the pools in limits.go. A header is a message without its
-// body, and "a few segments" means fewSegments.
+// A header is a message without its body, and "a few segments" means fewSegments. The headers that a FIFO partition has
+// in memory are its window. If all message groups in the window are locked, the partition searches: it reloads more
+// headers to find an unlocked group.
+//
+// Each queue has a share of three pools (limits.go): WaitingBytes for waiting messages, one for keeping messages that
+// consumers may not need soon, and one for draining, which means reloading for consumers. The rules get stricter as the
+// queue exceeds these shares:
 //
 //	the queue is                          its partition keeps               and reloads
 //	within its share of WaitingBytes      everything                        two segments ahead, and for a search
@@ -21,10 +26,8 @@ import (
 //	above its share for draining          the headers that consumers need   while these fit into the share
 //	without a share (host overdrawn)      the headers that consumers need   when it has a turn (Turns)
 //
-// The exception is a FIFO partition that searches. Its headers in memory are its window. If all message groups in the
-// window are locked, it reloads more headers to find an unlocked group. Windows have their own pool, which does not
-// shrink with the free memory. Otherwise memory that cannot be spilled, such as the deduplication IDs of other queues,
-// would stop all searches.
+// A partition that searches is an exception. Windows have their own pool, which does not shrink with the free memory.
+// Otherwise memory that cannot be spilled, such as the deduplication IDs of other queues, would stop all searches.
 
 // Partition is the current state of a partition. It may be newer than the plan.
 type Partition struct {
@@ -63,8 +66,7 @@ func (p *Plan) Keep(part Partition) (keep Keep, limited bool) {
 	// If memory is short, a FIFO partition that searches keeps its window, and gives up its bodies instead.
 	onlyWindow := Keep{Messages: few, SearchNeedsMemory: true}
 
-	withinDrainShare := p.drain.share(id).Fits(0)
-	if !withinDrainShare {
+	if p.drain.share(id).isExceeded() {
 		if part.HasConsumers && p.searchedWithinShare(part) {
 			return onlyWindow, true
 		}
@@ -156,7 +158,7 @@ func (p *Plan) mayWiden(part Partition) bool {
 
 // MayInline reports whether a queue may load bodies from disk in order to compact their segments. That is allowed
 // whenever sends could add as much.
-func (p *Plan) MayInline(queueID uint64) bool { return p.add.share(queueID).Fits(0) }
+func (p *Plan) MayInline(queueID uint64) bool { return !p.add.share(queueID).isExceeded() }
 
 // Turns lets consumers drain a host that is so far above its limit that all shares are zero, for example after a
 // restart with a lower limit. A few partitions of each slot then get a turn, in which they may reload a little.
@@ -173,10 +175,10 @@ func (t Turns) MayReload(p *Plan, part Partition) bool {
 		return t.take(part)
 	}
 	delete(t, part.ID) // it needs no turn
-	queueIsBelowShare := p.drain.share(part.ID.Queue).Fits(1)
+	queueShare := p.drain.share(part.ID.Queue)
 	// A queue may exceed its share with memory that consumers cannot free, such as deduplication IDs. Its partition may
 	// then still reload while its resident messages alone are below the share.
-	return queueIsBelowShare || part.Resident < share || p.mayWiden(part)
+	return queueShare.Held < queueShare.Max || part.Resident < share || p.mayWiden(part)
 }
 
 // take begins a turn for a partition that has none, unless all turns are taken. It reports whether the partition has a

@@ -80,6 +80,8 @@ type Share struct{ Held, Max int64 }
 // Fits reports whether the queue may grow by the given number of bytes. Fits(0) is false if it exceeds its share.
 func (s Share) Fits(bytes int64) bool { return s.Held+bytes <= s.Max }
 
+func (s Share) isExceeded() bool { return s.Held > s.Max }
+
 func (s Share) near() bool { return s.Held > s.Max/100*nearPercent }
 
 // Plan says what the queues of a host may do. It is safe for concurrent use. Its pools are fixed, but the sizes of

@@ -10,7 +10,7 @@ import "chasqui/node/msgpack"
 // must write the same segment as before. An encoder uses the shortest form that has all sections that it needs. The
 // longest form of each record has all sections, and ends in the map of tagged fields.
 
-// sections is a set of optional sections. The encoder of a record shows the values of each.
+// sections is a set of optional sections. See the encoder of each record for the values in a section.
 type sections uint32
 
 const (
@@ -138,7 +138,8 @@ var resultForms = forms{
 	{10, withAll},
 }
 
-// neededSections returns the sections of a result that are not nil.
+// neededSections returns the sections for which a result has data. Releases wrote HeldMs before Lateness even if it
+// was 0.
 func (res *Result) neededSections() sections {
 	return withTasks.when(len(res.Tasks) > 0) |
 		withKeys.when(len(res.MissingKeys) > 0) |
@@ -236,12 +237,12 @@ const (
 	oldestCommandVersion      = 1
 )
 
-// encodeVersion writes the version of the format. Command.Uncounted has no value of its own: such a command has the
-// version of the last release without counters.
+// encodeVersion writes the version of the format. Command.Uncounted is not encoded as a field: such a command is
+// written in version 4, the last one without billing counters.
 //
-// So the commands that such a release wrote are not counted either, and they must not be. After an upgrade, each
-// replica starts from its own snapshot, and replays a different part of the old Raft log. If old commands counted, the
-// replicas would get different counts.
+// So the real commands of version 4 decode as Uncounted too, which is required. After an upgrade, each replica starts
+// from its own snapshot, and replays a different part of the old Raft log. If old commands counted, the replicas would
+// get different counts.
 func (c *Command) encodeVersion(w *msgpack.Writer) {
 	if c.Uncounted {
 		w.Uint64(countedCommandVersion - 1)

@@ -165,7 +165,8 @@ func (t *taker) isOver() bool {
 
 // takeWaiting takes messages that are not deleted.
 func (t *taker) takeWaiting(ctx context.Context, byPartition map[int][]peek.Address) error {
-	// A split takes messages to partitions with higher numbers, so this order keeps that of each message group.
+	// A split moves message groups to partitions with higher numbers. So in ascending order, the older messages of each
+	// group are taken first.
 	for _, partition := range slices.Sorted(maps.Keys(byPartition)) {
 		if t.isOver() {
 			return nil
@@ -324,15 +325,10 @@ func (t *taker) batches(items []takeItem) iter.Seq[[]takeItem] {
 	}
 	return func(yield func([]takeItem) bool) {
 		for len(items) > 0 {
-			first := &items[0]
-			n, bytes := 1, size(first)
-			for ; n < len(items) && items[n].Partition == first.Partition; n++ {
+			n, bytes := 1, size(&items[0])
+			for n < len(items) && mayJoin(items[:n], &items[n]) && bytes+size(&items[n]) <= takeBatchBytes {
 				bytes += size(&items[n])
-				// Copies are sent in a batch of the SQS API, to one queue.
-				copies := first.destination.getsCopies() || items[n].destination.getsCopies()
-				if bytes > takeBatchBytes || (copies && (items[n].destination != first.destination || n == queue.BatchMax)) {
-					break
-				}
+				n++
 			}
 			if !yield(items[:n]) {
 				return
@@ -340,6 +336,19 @@ func (t *taker) batches(items []takeItem) iter.Seq[[]takeItem] {
 			items = items[n:]
 		}
 	}
+}
+
+// mayJoin reports whether one command can take a message together with a batch.
+func mayJoin(batch []takeItem, next *takeItem) bool {
+	first := &batch[0]
+	if next.Partition != first.Partition {
+		return false
+	}
+	if first.destination.getsCopies() || next.destination.getsCopies() {
+		// Copies are sent in one batch of the SQS API, to one queue.
+		return next.destination == first.destination && len(batch) < queue.BatchMax
+	}
+	return true
 }
 
 // execute takes one batch up to the first message whose destination is at its cap, and sets the outcomes.

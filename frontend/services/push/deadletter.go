@@ -36,9 +36,9 @@ func (r *Request) deadLetter(ctx context.Context) {
 		return
 	}
 	by, size := holder{QueueKey: q.key}, sizeOf(r.Messages)
-	q.room.force(by, size)
+	q.memory.force(by, size)
 	end := func() {
-		q.room.give(by, size)
+		q.memory.give(by, size)
 		<-q.deadTurn
 	}
 	started := q.requests.Go("dead letters", func(ctx context.Context) {
@@ -69,7 +69,7 @@ func (r *Request) deleteThenSend(ctx context.Context) {
 // complete tries a dead letter until it is sent, and returns false if ctx ends before.
 func (q *queue) complete(ctx context.Context, letter DeadLetter) bool {
 	for err := letter.Try(ctx); err != nil; err = letter.Try(ctx) {
-		q.waits(err, deadLetterWait)
+		q.noteWait(err, deadLetterWait)
 		if node.Wait(ctx, q.host.Clock, deadLetterWait) != nil {
 			return false
 		}

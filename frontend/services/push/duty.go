@@ -12,14 +12,15 @@ import (
 	"chasqui/node"
 )
 
-// A frontend that cannot do a duty declines it in its heartbeats, and the next frontend stands in (share.go):
+// A duty is the pushes of one queue, or the fetches from its source. Each duty has a usual frontend (share.go). If that
+// frontend cannot do the duty, it declines it in its heartbeats, and the next frontend takes over as a stand-in:
 //
 //	cause                                    the decline ends          if all frontends decline
 //	a probe of the server fails (probe.go)   when a probe succeeds     the usual frontend keeps the duty
 //	a Stage keeps failing                    after declineTime         each frontend tries, until one succeeds
 //
-// A stand-in probes before it takes a message, so the duty stays where it is if the server is down. An answer of the
-// server moves nothing, whatever its status.
+// A stand-in probes before it takes a message, so the duty stays where it is if the server is down. A response of the
+// server never moves a duty, whatever its status.
 
 const (
 	// declineTime is how long a frontend declines a duty after the last failure of a Stage.
@@ -38,21 +39,20 @@ const (
 	stageCount
 )
 
-// Duty decides whether this frontend does the pushes of one queue, or the fetches from its source. Its methods may be
-// called concurrently.
+// Duty decides whether this frontend does a duty. Its methods may be called concurrently.
 type Duty struct {
 	pusher *Pusher
 	key    dutyKey
-	// ctx ends when the duty falls to a frontend that comes before this one. Requests in flight go on.
+	// ctx ends when the duty is assigned to another frontend. Requests in flight continue.
 	ctx  context.Context
 	stop context.CancelFunc
 
 	mu sync.Mutex // guards the fields below
 	claim
-	// offered is since when claim.next could know that the duty falls to it. It is zero if the duty does not.
-	offered time.Time
-	// offeredFor says for how long other frontends have been claim.next during this decline. They continue from there if
-	// they become next again, because two frontends with bad links may take turns for ever.
+	// offeredAt is when this frontend began to offer the duty to claim.next, or zero while it makes no offer.
+	offeredAt time.Time
+	// offeredFor has the duration of the earlier offers to each frontend during this decline. A new offer continues from
+	// there, so that a handover completes even if two frontends with bad links keep alternating as claim.next.
 	offeredFor map[string]time.Duration
 	stages     [stageCount]stageFailure
 	probes
@@ -70,8 +70,8 @@ type dutyState struct {
 	claim
 	// cause is why this frontend declines the duty, or nil.
 	cause error
-	// standsBy says that this frontend must take no messages.
-	standsBy bool
+	// mustWait says that this frontend must take no messages.
+	mustWait bool
 	// moved says that this frontend fails, and that another frontend does the duty.
 	moved bool
 }
@@ -83,17 +83,19 @@ func (d *Duty) state() dutyState {
 }
 
 func (d *Duty) stateLocked() dutyState {
-	cause := d.cause()
-	offers := d.offers()
-	nextIsNoWorse := d.behindNext && d.unreached != nil
-	handedOver := offers && !d.offered.IsZero() && node.Since(d.pusher.host.Clock, d.offered) >= handOverTime
-	endedFailing := d.ctx.Err() != nil && (cause != nil || d.doubted())
-	return dutyState{
-		claim:    d.claim,
-		cause:    cause,
-		standsBy: offers || nextIsNoWorse || d.untested(),
-		moved:    handedOver || endedFailing,
-	}
+	s := dutyState{claim: d.claim, cause: d.cause()}
+
+	// If this frontend cannot reach the server, the duty stays with a frontend that ranks before it.
+	yieldsToNext := d.behindNext && d.unreached != nil
+	isOffering := d.offers()
+	s.mustWait = isOffering || yieldsToNext || d.untested()
+
+	// The duty has moved if an offer is old enough to have been taken up, or if it was reassigned during a failure.
+	isOfferOld := !d.offeredAt.IsZero() && node.Since(d.pusher.host.Clock, d.offeredAt) >= handOverTime
+	isReassigned := d.ctx.Err() != nil
+	isFailing := s.cause != nil || d.doubted()
+	s.moved = (isOffering && isOfferOld) || (isReassigned && isFailing)
+	return s
 }
 
 // cause returns why this frontend declines the duty, or nil. d.mu is held.
@@ -120,25 +122,25 @@ func (d *Duty) trackOffer() {
 	}
 	switch {
 	case !d.offers():
-		d.offered = time.Time{}
-	case d.offered.IsZero():
-		d.offered = d.pusher.host.Clock.Now().Add(-d.offeredFor[d.next])
+		d.offeredAt = time.Time{}
+	case d.offeredAt.IsZero():
+		d.offeredAt = d.pusher.host.Clock.Now().Add(-d.offeredFor[d.next])
 	}
 }
 
 // untested reports whether a stand-in has still to make its first probe. d.mu is held.
 func (d *Duty) untested() bool { return d.standsIn && d.next != "" && d.probedAt.IsZero() }
 
-// setClaim takes the result of a round.
+// setClaim stores the latest assignment of the duty.
 func (d *Duty) setClaim(c claim) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if c.next != d.next && !d.offered.IsZero() {
+	if c.next != d.next && !d.offeredAt.IsZero() {
 		if d.offeredFor == nil {
 			d.offeredFor = map[string]time.Duration{}
 		}
-		d.offeredFor[d.next] = node.Since(d.pusher.host.Clock, d.offered)
-		d.offered = time.Time{}
+		d.offeredFor[d.next] = node.Since(d.pusher.host.Clock, d.offeredAt)
+		d.offeredAt = time.Time{}
 	}
 	d.claim = c
 	d.trackOffer()
@@ -148,10 +150,10 @@ func (d *Duty) setClaim(c claim) {
 // frontend.
 func (d *Duty) Elsewhere() bool {
 	s := d.state()
-	return s.moved || s.standsBy && s.standsIn
+	return s.moved || (s.mustWait && s.standsIn)
 }
 
-// Record notes the result of an attempt that began at a time. Failures that outlast an election make this frontend
+// Record notes the result of an attempt, and when it began. Failures that outlast an election make this frontend
 // decline the duty.
 func (d *Duty) Record(stage Stage, began time.Time, err error) {
 	if err != nil && d.failsEverywhere(err) {
@@ -167,9 +169,10 @@ func (d *Duty) Record(stage Stage, began time.Time, err error) {
 		}
 		f.last = now
 		if now.Sub(f.since) >= node.OutageLogDelay {
-			f.cause, f.until = err, now.Add(declineTime)
+			f.cause = err
+			f.until = now.Add(declineTime)
 		}
-	case d.stateLocked().standsBy: // a late success of a small message does not take the duty back
+	case d.stateLocked().mustWait: // a late success of a small message does not take the duty back
 		f.last = time.Time{}
 	default:
 		*f = stageFailure{}

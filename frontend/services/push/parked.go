@@ -63,7 +63,7 @@ func (r *Request) park(ctx context.Context) {
 	for i := range entries {
 		entries[i].Failure = p.entries[i].Failure // the queue remembers it, so later commands need not
 	}
-	if !q.putOff(ctx, entries) {
+	if !q.giveBack(ctx, entries) {
 		return
 	}
 	q.mu.Lock()
@@ -105,7 +105,7 @@ func (q *queue) tendParked(ctx context.Context) {
 			left = append(left, p)
 		}
 		for batch := range slices.Chunk(changes, batchMax) {
-			q.putOff(ctx, batch)
+			q.giveBack(ctx, batch)
 		}
 
 		q.mu.Lock()

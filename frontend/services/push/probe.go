@@ -69,7 +69,7 @@ func (d *Duty) RoundTrip(request *http.Request) (*http.Response, error) {
 	d.askedAt = time.Time{}
 	if err != nil {
 		d.doubts++
-	} else if d.unreached != nil && !d.stateLocked().standsBy { // no frontend reached the server, and now it is back
+	} else if d.unreached != nil && !d.stateLocked().mustWait { // no frontend reached the server, and now it is back
 		d.unreached, d.resolved = nil, d.doubts
 	}
 	return response, err
@@ -208,7 +208,7 @@ const probationReceives = 20
 // rehearse reads some messages, and returns an error if they do not arrive. A frontend that still loses large packets
 // then declines the duty again without hiding a message. The receive reports other errors if they concern it.
 func (q *queue) rehearse(ctx context.Context, record *catalog.Queue) error {
-	if s := q.duty.state(); q.probation == 0 || s.next == "" || s.nextFitness != fit {
+	if s := q.duty.state(); q.rehearsals == 0 || s.next == "" || s.nextFitness != fit {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, node.OutageLogDelay)

@@ -188,10 +188,10 @@ func (p *Pusher) start(ctx context.Context, key dutyKey, c claim, queues map[dut
 		p.loops.Go("fetch "+key.Name, func(context.Context) { p.workers.Fetch(d.ctx, key.QueueKey, through, d) })
 		return d
 	}
-	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: wakeup.New(),
+	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, memory: p.memory, ended: wakeup.New(),
 		deadTurn: make(chan struct{}, 1), failed: wakeup.New()}
 	if isFeed(key.Name) {
-		q.room = p.feedMemory
+		q.memory = p.feedMemory
 	}
 	queues[key] = q
 	p.runs.Go("push "+key.Name, func(lasting context.Context) { q.run(d.ctx, lasting) })

@@ -35,24 +35,23 @@ type queue struct {
 	key     metadata.QueueKey
 	duty    *Duty
 	through *Egress // tells duty about the requests
-	room    *memory
+	memory  *memory
 
 	ended    wakeup.Signal // a request has ended
-	deadTurn chan struct{} // has room for one: a batch becomes dead letters
+	deadTurn chan struct{} // a semaphore, so that one batch at a time becomes dead letters
 	failed   wakeup.Signal // the queue has kept a failed delivery
-	next     time.Time     // when a destination with a limited rate may get more; only run uses it
-	sealAt   time.Time     // when sealSecrets may try again; only run uses it
-	// overdue says that the last messages were about to expire (shed.go); only run uses it.
-	overdue bool
-	// backlogged says that the last receive got the whole batch that it asked for (backlog.go); only run uses it.
-	backlogged bool
-	// probation counts the receives with messages that still need a rehearsal; only run uses it.
-	probation int
-	watching  sync.Once // begins watchFailed
+	watching sync.Once     // begins watchFailed
+
+	// Only run uses these fields.
+	nextSendAt time.Time // when a destination with a limited rate may get more
+	sealAt     time.Time // when sealSecrets may try again
+	overdue    bool      // the last messages were about to expire (shed.go)
+	backlogged bool      // the last receive got the whole batch that it asked for (backlog.go)
+	rehearsals int       // how many more receives with messages a trial read must precede; see rehearse
 
 	mu           sync.Mutex // guards the fields below
 	pace         pace
-	trouble      error     // why the last request has failed, nil if it was served
+	failure      error     // why the last request has failed, nil if it has succeeded
 	stopped      bool      // run has ended
 	held         int       // requests that wait in Request.hold
 	isolateUntil time.Time // see isolates
@@ -86,9 +85,9 @@ func (r route) visibility() time.Duration {
 	return cmp.Or(r.plan.Visibility, time.Duration(r.Record.Attributes.VisibilityTimeout)*time.Second)
 }
 
-// run receives messages and has them pushed, until ctx ends. A receive in flight goes on until lasting ends, because it
-// counts even if its messages never arrive here.
-func (q *queue) run(ctx, lasting context.Context) {
+// run receives messages and has them pushed, until ctx ends. Only receiveCtx cancels a receive in flight, because that
+// raises the receive counts of its messages even if they never arrive here.
+func (q *queue) run(ctx, receiveCtx context.Context) {
 	defer func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -96,37 +95,35 @@ func (q *queue) run(ctx, lasting context.Context) {
 	}()
 	var outage node.Outage
 	for ctx.Err() == nil {
-		err := q.step(ctx, lasting)
+		err := q.step(ctx, receiveCtx)
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Record(q.host, errors.Join(err, q.lastTrouble()), "messages cannot be pushed", "messages are pushed again",
+		outage.Record(q.host, errors.Join(err, q.lastFailure()), "messages cannot be pushed", "messages are pushed again",
 			"account", q.key.Account, "queue", q.key.Name)
 		if !errors.Is(err, metadata.ErrNoSuchQueue) {
-			q.waits(err, 0)
+			q.noteWait(err, 0)
 		}
 		if err != nil {
 			q.duty.Record(Reading, q.host.Clock.Now(), err)
-		}
-		if err != nil && node.Wait(ctx, q.host.Clock, pause) != nil {
-			return
+			_ = node.Wait(ctx, q.host.Clock, pause) // it fails only if ctx has ended
 		}
 	}
 }
 
-// lastTrouble returns why the last request has failed, or nil if it was served. A few failures can be all there are:
-// then the messages are in the dead-letter queue.
-func (q *queue) lastTrouble() error {
+// lastFailure returns why the last request has failed, or nil if it has succeeded. The error stays after the failing
+// messages have moved to the dead-letter queue.
+func (q *queue) lastFailure() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.trouble
+	return q.failure
 }
 
 // step pushes the next messages, as soon as there are some and the server may get more.
-func (q *queue) step(ctx, lasting context.Context) error {
-	if s := q.duty.state(); s.standsBy {
+func (q *queue) step(ctx, receiveCtx context.Context) error {
+	if s := q.duty.state(); s.mustWait {
 		if s.moved {
-			q.probation = probationReceives
+			q.rehearsals = probationReceives
 		}
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
@@ -135,7 +132,7 @@ func (q *queue) step(ctx, lasting context.Context) error {
 		return err
 	}
 	to := q.routeOf(record)
-	q.follows(to)
+	q.noteRecord(to)
 	if to.plan.KeepsFailures {
 		q.beginWatching()
 	}
@@ -151,27 +148,27 @@ func (q *queue) step(ctx, lasting context.Context) error {
 
 	q.awaitBatch(ctx, to)
 	free, err := q.awaitFree(ctx, to)
-	if err != nil || free == 0 && !q.overdue {
+	if err != nil || (free == 0 && !q.overdue) {
 		return err
 	}
 	polled, err := q.awaitMessages(ctx, record)
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
-	if q.duty.state().standsBy || q.isGone(record) { // either may have begun during the long poll
+	if q.duty.state().mustWait || q.isGone(record) { // either may have begun during the long poll
 		return nil
 	}
-	return q.pushNext(ctx, lasting, to, free, polled)
+	return q.pushNext(ctx, receiveCtx, to, free, polled)
 }
 
 // pushNext receives messages for up to free requests, and begins these. polled says that a long poll has just ended.
-func (q *queue) pushNext(ctx, lasting context.Context, to route, free int, polled bool) error {
+func (q *queue) pushNext(ctx, receiveCtx context.Context, to route, free int, polled bool) error {
 	rate, err := q.prepare(ctx, to)
 	if err != nil {
 		return err
 	}
 	if rate > 0 {
-		switch wait := q.next.Sub(q.host.Clock.Now()); {
+		switch wait := q.nextSendAt.Sub(q.host.Clock.Now()); {
 		case wait <= 0:
 			free = min(free, rate)
 		case q.overdue:
@@ -187,7 +184,7 @@ func (q *queue) pushNext(ctx, lasting context.Context, to route, free int, polle
 		return nil
 	}
 	until := q.host.Clock.Now().Add(to.visibility())
-	messages, err := q.receive(lasting, to, wanted)
+	messages, err := q.receive(receiveCtx, to, wanted)
 	q.release(to.Record, wanted*size-sizeOf(messages))
 	if errors.Is(err, extension.ErrQueueChanged) {
 		return nil // the next step has the new record
@@ -205,13 +202,13 @@ func (q *queue) pushNext(ctx, lasting context.Context, to route, free int, polle
 	}
 
 	if free == 0 {
-		messages = q.shed(lasting, to, messages, until)
+		messages = q.shed(receiveCtx, to, messages, until)
 	}
 	q.dispatch(ctx, to, messages, rate, until)
 	return nil
 }
 
-// prepare checks that requests can be made, before a receive counts. It returns the rate of Plan.Prepare.
+// prepare checks that requests can be made, before a receive raises receive counts. It returns Plan.Prepare's rate.
 func (q *queue) prepare(ctx context.Context, to route) (rate int, err error) {
 	_, err = q.urlOf(ctx, to.Record)
 	if err != nil || to.plan.Prepare == nil {
@@ -243,12 +240,12 @@ func (q *queue) dispatch(ctx context.Context, to route, messages []protocol.Rece
 	until time.Time) {
 	for part := range slices.Chunk(messages, cmp.Or(rate, batchMax)) {
 		if rate > 0 {
-			wait := q.next.Sub(q.host.Clock.Now())
+			wait := q.nextSendAt.Sub(q.host.Clock.Now())
 			if wait > 0 && node.Wait(ctx, q.host.Clock, wait) != nil {
 				q.release(to.Record, sizeOf(part))
 				continue
 			}
-			q.next = q.host.Clock.Now().Add(time.Duration(len(part)) * time.Second / time.Duration(rate))
+			q.nextSendAt = q.host.Clock.Now().Add(time.Duration(len(part)) * time.Second / time.Duration(rate))
 		}
 		for batch := range slices.Chunk(part, max(1, to.plan.BatchSize)) {
 			q.begin()
@@ -262,24 +259,24 @@ func (q *queue) dispatch(ctx context.Context, to route, messages []protocol.Rece
 // errNoMemory is why a queue without a request in flight cannot begin one.
 var errNoMemory = errors.New("this frontend's memory is full of messages for slow servers")
 
-// reserve waits some time for room for up to most messages of a size, and returns their number.
+// reserve waits for the memory of up to most messages of a size, and returns for how many it got memory in time.
 func (q *queue) reserve(ctx context.Context, record *catalog.Queue, size, most int) int {
 	ctx, cancel := context.WithTimeout(ctx, awaitTime)
 	defer cancel()
-	most = q.room.take(ctx, q.holderOf(record), size, most)
+	most = q.memory.take(ctx, q.holderOf(record), size, most)
 	q.mu.Lock()
 	starves := most == 0 && q.pace.busy == 0
 	q.mu.Unlock()
 	if starves {
-		q.waits(errNoMemory, awaitTime)
+		q.noteWait(errNoMemory, awaitTime)
 	}
 	return most
 }
 
-// release returns room.
-func (q *queue) release(record *catalog.Queue, bytes int) { q.room.give(q.holderOf(record), bytes) }
+// release returns reserved memory.
+func (q *queue) release(record *catalog.Queue, bytes int) { q.memory.give(q.holderOf(record), bytes) }
 
-// holderOf returns who has the room for messages that were received with a record.
+// holderOf returns the queue and the server whose share of the memory the messages of a record use.
 func (q *queue) holderOf(record *catalog.Queue) holder {
 	by := holder{QueueKey: q.key}
 	if u, err := url.Parse(record.Attributes.PushUrl); err == nil {
@@ -305,7 +302,7 @@ func (q *queue) awaitFree(ctx context.Context, to route) (int, error) {
 		}
 		return 0, nil
 	}
-	// A receive counts, and may bring a message to the dead-letter queue. So the server must at least be there.
+	// Each receive brings a message nearer to the dead-letter queue. So the server must at least be reachable.
 	if !proven && !q.reach(ctx, to) {
 		return 0, node.Wait(ctx, q.host.Clock, pause)
 	}
@@ -356,7 +353,7 @@ func (q *queue) reach(ctx context.Context, to route) bool {
 	q.mu.Lock()
 	_, next := q.pace.free(q.host.Clock.Now(), 1, q.parkedMessages < parkedMax)
 	q.mu.Unlock()
-	q.waits(cause, next)
+	q.noteWait(cause, next)
 	return false
 }
 
@@ -380,11 +377,11 @@ func (q *queue) begin() {
 }
 
 // end notes how a request has ended.
-func (q *queue) end(server ServerState, trouble error, record *catalog.Queue) {
+func (q *queue) end(server ServerState, failure error, record *catalog.Queue) {
 	q.outcomes.Of(server.label()).Add(1)
 	q.mu.Lock()
 	q.pace.end(q.host.Clock.Now(), server, record.Attributes.PushConcurrency)
-	q.trouble = trouble
+	q.failure = failure
 	q.mu.Unlock()
 	q.ended.Notify()
 }
@@ -409,7 +406,7 @@ func (q *queue) receive(ctx context.Context, to route, most int) ([]protocol.Rec
 	}
 	messages, err := q.queues.Receive(ctx, record, request)
 	if len(messages) > 0 {
-		q.probation = max(0, q.probation-1)
+		q.rehearsals = max(0, q.rehearsals-1)
 	}
 	q.duty.Record(Reading, began, err)
 	return messages, err

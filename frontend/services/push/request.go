@@ -15,6 +15,9 @@ import (
 	"chasqui/node"
 )
 
+// If an attempt must not count against a message, the loop holds the message: it keeps it in flight, and retries it
+// without another receive.
+
 // holdWaitMax caps the time between two attempts for held messages. A destination that deduplicates then recognises a
 // retry.
 const holdWaitMax = time.Minute
@@ -73,8 +76,9 @@ func (r *Request) run(ctx context.Context) {
 		if result.Err != nil {
 			q.outcomes.Of(result.Server.label()).Add(1)
 		}
-		r.takeOut(func(o Outcome) bool { return !o.Hold }).settle(ctx, false)
-		q.waits(r.outcomes[0].Cause, wait)
+		notHeld := r.takeOut(func(o Outcome) bool { return !o.Hold })
+		notHeld.settle(ctx, false)
+		q.noteWait(r.outcomes[0].Cause, wait)
 		if !r.hold(ctx, wait) {
 			break
 		}
@@ -94,7 +98,7 @@ func (r *Request) attempt(ctx context.Context) Result {
 	r.outcomes = result.Outcomes
 	r.queue.mu.Lock()
 	defer r.queue.mu.Unlock()
-	r.queue.trouble = result.Err
+	r.queue.failure = result.Err
 	return result
 }
 
@@ -173,12 +177,12 @@ func (r *Request) keepOnlyInDoubt(ctx context.Context) bool {
 		return false
 	}
 	others := r.takeOut(func(o Outcome) bool { return o.Status != InDoubt })
-	r.queue.putOff(ctx, others.hiddenFor(0))
+	r.queue.giveBack(ctx, others.hiddenFor(0))
 	return true
 }
 
-// extend hides the messages for some more time, and reports whether they are still held. It tries again while their
-// queue is unavailable and gives them to no other consumer.
+// extend hides the messages for some more time, and reports whether they are still held. If the queue is unavailable,
+// it retries until their current visibility timeout expires.
 func (r *Request) extend(ctx context.Context, timeout time.Duration) bool {
 	clock := r.queue.host.Clock
 	entries := r.hiddenFor(timeout)
@@ -222,7 +226,7 @@ func (r *Request) finish(ctx context.Context, result Result) {
 	q.mu.Unlock()
 	q.end(server, result.Err, r.Record)
 	if r.outcomes == nil {
-		q.waits(result.Err, r.visibility())
+		q.noteWait(result.Err, r.visibility())
 		return
 	}
 

@@ -18,7 +18,7 @@ import (
 func (r *Request) settle(ctx context.Context, shareDelete bool) {
 	q := r.queue
 	r.report()
-	q.putOff(ctx, r.retryEntries())
+	q.giveBack(ctx, r.retryEntries())
 
 	var done []string
 	for i, outcome := range r.outcomes {
@@ -49,7 +49,7 @@ func (r *Request) report() {
 		if outcome.Failure != "" {
 			wait = max(wait, retryDelay(r.Record, &r.Messages[i]))
 		}
-		r.queue.waits(outcome.Cause, wait)
+		r.queue.noteWait(outcome.Cause, wait)
 	}
 }
 
@@ -82,8 +82,8 @@ func (r *Request) deleteFailed(ctx context.Context) {
 	}
 }
 
-// delete deletes messages by their receipt handles, with a protocol.DeleteEntry.Failure. If it fails until their
-// visibility timeout ends, they are pushed again, and ok is false.
+// delete deletes messages by their receipt handles. If failure is not empty, the queue keeps them as failed deliveries.
+// It retries until their visibility timeout expires, and then returns false: they will be pushed again.
 func (q *queue) delete(ctx context.Context, handles []string, failure string, until time.Time) (ok bool) {
 	var entries []protocol.DeleteEntry
 	for i, handle := range handles {
@@ -123,8 +123,8 @@ func (q *queue) changeVisibility(ctx context.Context, entries []protocol.Visibil
 	return err == nil && len(failed) == 0, err
 }
 
-// putOff returns messages to their queue. If it fails, they are visible when their visibility timeout ends.
-func (q *queue) putOff(ctx context.Context, entries []protocol.VisibilityEntry) (ok bool) {
+// giveBack returns messages to their queue. If it fails, they are visible when their visibility timeout ends.
+func (q *queue) giveBack(ctx context.Context, entries []protocol.VisibilityEntry) (ok bool) {
 	ok, err := q.changeVisibility(ctx, entries)
 	if err != nil {
 		q.host.Log.Debug("messages that could not be pushed will be retried after their visibility timeout", "queue",
@@ -135,19 +135,19 @@ func (q *queue) putOff(ctx context.Context, entries []protocol.VisibilityEntry) 
 
 const backoffMax = 15 * time.Minute
 
-// Backoff returns when a message that could not be pushed is to come again.
+// Backoff returns the delay before a message that could not be pushed is retried.
 func Backoff(m *protocol.ReceivedMessage, random node.Random) time.Duration {
 	return backoff(ReceiveCount(m), float64(random.Uint64()>>11)/(1<<53))
 }
 
-// backoff returns when a message that was received n times is to come again: after 2, 4, 8 seconds and so on. Half of
-// that is random, a number from 0 to 1.
-func backoff(n int, random float64) time.Duration {
+// backoff returns the delay after n receives: 2^n seconds, up to backoffMax. jitter, from 0 to 1, scales it to between
+// half and all of that.
+func backoff(n int, jitter float64) time.Duration {
 	whole := backoffMax
 	if n < 10 {
 		whole = min(backoffMax, time.Second<<max(1, n))
 	}
-	return whole/2 + time.Duration(random*float64(whole/2))
+	return whole/2 + time.Duration(jitter*float64(whole/2))
 }
 
 // SystemAttribute returns a system attribute of a message, or "".

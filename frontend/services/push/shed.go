@@ -37,7 +37,7 @@ func (q *queue) shed(ctx context.Context, to route, messages []protocol.Received
 	defer q.release(to.Record, sizeOf(overdue.Messages))
 	var err error
 	overdue.outcomes, err = to.plan.Shedder.GiveUp(ctx, to.Record, overdue.Messages)
-	q.waits(err, to.visibility())
+	q.noteWait(err, to.visibility())
 	overdue.settle(ctx, false)
 	return others
 }

@@ -60,9 +60,9 @@ func retryDelay(record *catalog.Queue, m *protocol.ReceivedMessage) time.Duratio
 	return time.Duration(min(first<<min(max(ReceiveCount(m)-1, 0), 32), max(first, most))) * time.Second
 }
 
-// waits notes why messages wait until their next attempt, unless cause is nil. Of several causes, the one that holds
+// noteWait notes why messages wait until their next attempt, unless cause is nil. Of several causes, the one that holds
 // its message longest is shown.
-func (q *queue) waits(cause error, next time.Duration) {
+func (q *queue) noteWait(cause error, next time.Duration) {
 	if cause == nil {
 		return
 	}
@@ -73,8 +73,8 @@ func (q *queue) waits(cause error, next time.Duration) {
 	}
 }
 
-// follows notes the queue's present record. Another destination may have ended the cause for which messages wait.
-func (q *queue) follows(present route) {
+// noteRecord notes the queue's present record. Another destination may have ended the cause for which messages wait.
+func (q *queue) noteRecord(present route) {
 	to := destination{url: present.Record.Attributes.PushUrl, key: present.Record.Attributes.PushKey}
 	if present.plan.FollowsRecord {
 		to.version = present.Record.Version
@@ -97,7 +97,7 @@ type destination struct {
 func (q *queue) waiting() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.host.Clock.Now().After(q.causeUntil) && (q.trouble == nil || q.pace.busy+q.parkedMessages == 0) {
+	if q.host.Clock.Now().After(q.causeUntil) && (q.failure == nil || q.pace.busy+q.parkedMessages == 0) {
 		q.cause = nil
 	}
 	return q.cause
@@ -127,8 +127,8 @@ func (p *Pusher) showWaiting(queues map[dutyKey]*queue, stranded []metadata.Queu
 	for key, q := range queues {
 		if s := q.duty.state(); s.moved { // the application is not at fault
 			p.host.Problems.Clear(health.DeliveryFails, p.subjectOf(key.QueueKey))
-		} else if s.standsBy && !s.standsIn {
-			q.waits(s.cause, 0)
+		} else if s.mustWait && !s.standsIn {
+			q.noteWait(s.cause, 0)
 		}
 		if cause := q.waiting(); cause != nil && (!q.duty.Elsewhere() || q.holdsMessages()) {
 			causes[p.subjectOf(key.QueueKey)] = cause

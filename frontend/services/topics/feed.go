@@ -76,38 +76,47 @@ func (m *published) encode(fifo, perGroup bool) *protocol.OutgoingMessage {
 
 // decode is the inverse of encode. It also decodes messages that were moved back from a dead-letter queue.
 func (sub *subscription) decode(received *protocol.ReceivedMessage) (m *published, err error) {
-	m = &published{
-		content: &sns.Content{Message: received.Body},
-		id:      received.MessageID.String(),
-		trace:   push.SystemAttribute(received, protocol.TraceAttribute),
-	}
-	kept := map[string]string{}
+	envelope := map[string]string{}
 	var attributes []protocol.MessageAttribute
 	for _, a := range received.Attributes {
 		if strings.HasPrefix(a.Name, "~") {
-			kept[a.Name] = string(a.Value)
+			envelope[a.Name] = string(a.Value)
 		} else {
 			attributes = append(attributes, a)
 		}
 	}
-	optional := func(value string) protocol.Optional[string] {
-		return protocol.Optional[string]{Value: value, Set: value != ""}
-	}
-	m.content.Subject, m.content.MessageStructure = optional(kept[attrSubject]), optional(kept[attrStructure])
-	m.id, m.timestamp, m.baseURL = cmp.Or(kept[attrID], m.id), kept[attrTime], kept[attrBaseURL]
-	if m.timestamp == "" {
+
+	if envelope[attrTime] == "" { // only a message from a dead-letter queue has no timestamp
 		m = sub.decodeRedriven(received)
 		attributes = m.Attributes
+	} else {
+		optional := func(name string) protocol.Optional[string] {
+			return protocol.Optional[string]{Value: envelope[name], Set: envelope[name] != ""}
+		}
+		m = &published{
+			content: &sns.Content{
+				Message: received.Body, Subject: optional(attrSubject), MessageStructure: optional(attrStructure),
+			},
+			id:        cmp.Or(envelope[attrID], received.MessageID.String()),
+			timestamp: envelope[attrTime],
+			baseURL:   envelope[attrBaseURL],
+			trace:     push.SystemAttribute(received, protocol.TraceAttribute),
+		}
 	}
-	if m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil {
+	m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax})
+	if err != nil {
 		return nil, err
 	}
-	m.Attributes, m.storedID = attributes, received.MessageID
+
+	m.Attributes = attributes
 	m.GroupID = push.SystemAttribute(received, "MessageGroupId")
 	m.DeduplicationID = push.SystemAttribute(received, "MessageDeduplicationId")
 	m.sequence = push.SystemAttribute(received, "SequenceNumber")
-	m.kind, m.token = kept[attrKind], kept[attrToken]
-	m.scoped, m.received = kept[attrScoped] != "", received
+	m.kind = envelope[attrKind]
+	m.token = envelope[attrToken]
+	m.scoped = envelope[attrScoped] != ""
+	m.storedID = received.MessageID
+	m.received = received
 	return m, nil
 }
 
@@ -173,13 +182,16 @@ func (s *Service) enqueue(
 	return failed, err
 }
 
-// sendToQueue sends messages to the subscriber's queue or to the dead-letter queue. reason describes the last failure.
+// sendToQueue sends messages to the subscriber's queue or to the dead-letter queue, in as many batches as their size
+// needs. It returns a status for each message. reason describes the last failure.
 func (s *Service) sendToQueue(
 	ctx context.Context, sub *subscription, to queue.Target, g guarantee, messages []*published,
 ) (statuses []push.Status, reason string) {
 	statuses = make([]push.Status, 0, len(messages))
-	var entries []protocol.OutgoingMessage // for the messages that follow those with a status
-	size, anyRetried := 0, false
+	anyRetried := false
+	// entries is the batch that is not sent yet, and size has its bytes.
+	var entries []protocol.OutgoingMessage
+	size := 0
 	flush := func() {
 		if len(entries) == 0 {
 			return
@@ -188,13 +200,14 @@ func (s *Service) sendToQueue(
 		if g.deleted != nil && slices.Contains(given, push.Done) {
 			s.noteDeleted(sub, g.deleted)
 		}
-		for _, status := range given {
+		batch := messages[len(statuses):] // all earlier messages have a status
+		for i, status := range given {
 			if status == push.Done || status == push.InDoubt {
-				messages[len(statuses)].maybeDelivered.Store(true)
+				batch[i].maybeDelivered.Store(true)
 			}
-			statuses = append(statuses, status)
-			anyRetried = anyRetried || status.IsRetried()
 		}
+		statuses = append(statuses, given...)
+		anyRetried = anyRetried || slices.ContainsFunc(given, push.Status.IsRetried)
 		reason = cmp.Or(why, reason)
 		entries, size = nil, 0
 	}

@@ -45,7 +45,7 @@ func (s *Service) Deliver(ctx context.Context, r *push.Request) push.Result {
 	ownFailure, retries := err, false
 	for _, outcome := range outcomes {
 		retries = retries || outcome.Status.IsRetried()
-		if isOwnFailure(outcome) {
+		if countsAgainstDuty(outcome) {
 			ownFailure = cmp.Or(ownFailure, outcome.Cause)
 		}
 	}
@@ -56,8 +56,9 @@ func (s *Service) Deliver(ctx context.Context, r *push.Request) push.Result {
 	return result
 }
 
-// isOwnFailure reports whether the cause of an outcome may be with this frontend. Probes judge the way to a server.
-func isOwnFailure(outcome push.Outcome) bool {
+// countsAgainstDuty reports whether the cause of an outcome may make this frontend decline its duty. The responses of a
+// server and throttling would be the same at every frontend. Failures to connect are left to the probes.
+func countsAgainstDuty(outcome push.Outcome) bool {
 	_, ofServer := errors.AsType[*push.ApplicationError](outcome.Cause)
 	return !ofServer && outcome.Status != push.Throttled && !push.IsFrontendFault(outcome.Cause)
 }
@@ -76,7 +77,7 @@ func (s *Service) deliverQueued(
 	outcomes := make([]push.Outcome, len(messages))
 	var batch []*published
 	var indexes []int
-	unreadable := map[string]push.Outcome{} // by the message groups that wait behind such a message
+	unreadable := map[string]push.Outcome{} // by message group; its later messages must wait too
 	for i := range messages {
 		m, err := sub.decode(&messages[i])
 		wanted := false
@@ -84,21 +85,31 @@ func (s *Service) deliverQueued(
 			wanted, err = s.applyReplay(sub, m)
 		}
 		group := push.SystemAttribute(&messages[i], "MessageGroupId")
-		switch before, waits := unreadable[group]; {
-		case waits && record.FIFO:
-			outcomes[i] = before
-		case err != nil:
+		if earlier, isBlocked := unreadable[group]; isBlocked && record.FIFO {
+			outcomes[i] = earlier
+			continue
+		}
+		if err != nil {
 			outcomes[i] = s.retryLater(&messages[i], err)
 			unreadable[group] = outcomes[i]
-		case m.wasKept() && sub.isPending():
+			continue
+		}
+
+		isNotification := m.kind == ""
+		// A standard topic applies the filter when it publishes, and a FIFO topic only now.
+		needsFilter := isNotification && record.FIFO && !m.hasReturned()
+		switch {
+		case sub.isPending() && m.wasKept():
 			outcomes[i] = s.keepFailed(ctx, sub, "the subscription is not confirmed")
-		case m.kind == "" && sub.isPending():
-		case !wanted, m.kind == "" && record.FIFO && !m.hasReturned() && !sub.matches(m): // FIFO topics filter on delivery
+		case sub.isPending() && isNotification:
+			outcomes[i].Status = push.Done // an unconfirmed subscription gets no notifications
+		case !wanted || (needsFilter && !sub.matches(m)):
 			s.count(sub, backend.Deliveries{Filtered: 1})
 		case sub.settings[subscriptionProtocol] != protocolSQS:
 			outcomes[i] = s.post(ctx, sub, m, send)
-		case m.kind == "":
-			batch, indexes = append(batch, m), append(indexes, i)
+		case isNotification:
+			batch = append(batch, m)
+			indexes = append(indexes, i)
 		default:
 			if err := s.sendConfirmation(ctx, sub, m); err != nil {
 				outcomes[i] = s.retryLater(&messages[i], err)

@@ -13,11 +13,11 @@ import (
 // deck has the cards of one page. A function has at most one card, which is either in the page's main column, or an
 // aside that opens on a click.
 type deck struct {
-	situation string
+	situation string // the recorded run that the page shows
 	// baseline is the situation from which the page shows the differences, or "" if it shows a message's whole path.
 	baseline string
 	cards    map[*function]*card
-	// buttons has the function of each button that was written. It may repeat one, and some have no card yet.
+	// buttons lists the functions that buttons refer to, possibly with duplicates. asides makes their cards.
 	buttons []*function
 }
 
@@ -54,6 +54,7 @@ func (d *deck) fill(parts []part) {
 		part := &parts[i]
 		for k, f := range part.functions {
 			changesProcess := i > 0 && k == 0 && part.Role != parts[i-1].Role
+			// Writing a card marks the cards that it links to, so no call has led to an unmarked card.
 			isHandedOver := changesProcess || !d.cards[f].isLinked
 			if isHandedOver && previous != nil && d.baseline == "" {
 				next := "<i>continues in</i> " + d.link(f, f.shortName())

@@ -21,7 +21,7 @@ type row struct {
 }
 
 var (
-	// bracePair matches two lines of which the first opens a block, and the second closes it.
+	// bracePair matches two lines of which the first opens a block, and the second is "}", "})" or "} else {".
 	bracePair = regexp.MustCompile(`{( //.*)?\n\t*[})]+,?$|{\n\t*} else {$`)
 	hasLink   = regexp.MustCompile(`<a |<button `)
 )
@@ -68,7 +68,7 @@ func (d *deck) shownLines(f *function) []bool {
 			}
 		}
 	}
-	// The first lines of a function that waits for the message ran before the recording began.
+	// A function that was already blocked when the recording began has no coverage for its first lines. Show them anyway.
 	for line := f.body + 1; d.baseline == "" && !isShown[line]; line++ {
 		isShown[line] = true
 	}

@@ -16,7 +16,7 @@ var (
 )
 
 // row returns a line as highlighted HTML, with links to the functions that it called. If the line opens a block,
-// afterBrace follows the brace.
+// afterBrace, such as " … }", is inserted after the brace.
 func (d *deck) row(f *function, line int, afterBrace string) row {
 	text := openingBrace.ReplaceAllString(strings.TrimSpace(f.Text[line]), "{"+afterBrace+"$1")
 	unlinked := d.callees(f, line)
@@ -52,8 +52,8 @@ func (d *deck) row(f *function, line int, afterBrace string) row {
 	return row{Indent: indent(f.Text[line]), Code: template.HTML(code.String()), New: isNew}
 }
 
-// callees returns the functions that a line called. If a short one is not in the main column, those of its own callees
-// that are in it follow.
+// callees returns the functions that a line called. For a short helper outside the main column, it also returns the
+// functions in the main column that the helper called.
 func (d *deck) callees(f *function, line int) (callees []*function) {
 	for _, direct := range f.seen[d.situation].calls {
 		if direct.line != line || !direct.to.runs(d.situation) {

@@ -30,11 +30,11 @@ type preparation struct {
 	topic string
 	// deadLetter is the ARN that the dead-letter queue has or will have, or "" if there is none.
 	deadLetter string
-	// byName says that this queue was given by its name. It then belongs to the caller, unlike some topics.
-	byName bool
-	// toCreate is its name if it does not exist yet.
+	// ownsDeadLetter says that this queue is in the caller's account, even if the topic is not.
+	ownsDeadLetter bool
+	// toCreate is the name of this queue if it does not exist yet.
 	toCreate string
-	// dryRun asks chasqui whether it would accept the subscription, and checked says that this is no longer needed.
+	// dryRun asks chasqui whether it would accept the subscription. checked is true once that is no longer needed.
 	dryRun  func() error
 	checked bool
 	granted []grant
@@ -52,7 +52,7 @@ func newPreparation(ctx context.Context, c *access.Connection, topic, deadLetter
 	}
 	arn, err := c.QueueARN(ctx, deadLetter)
 	if err == nil {
-		p.deadLetter, p.byName = *arn, true
+		p.deadLetter, p.ownsDeadLetter = *arn, true
 		return p, nil
 	}
 	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(deadLetter, "://") {
@@ -80,7 +80,7 @@ func (p *preparation) run(ctx context.Context, subscriber string, submit func() 
 	if err != nil {
 		return err
 	}
-	// Before the subscription named the queues, a concurrent "queue apply" may have removed the statements as leftovers.
+	// Grant the permissions again. Until the subscription existed, a concurrent "queue apply" could remove them as unused.
 	p.checked = true
 	return p.prepareQueues(ctx, subscriber)
 }
@@ -98,7 +98,7 @@ func (p *preparation) prepareQueues(ctx context.Context, subscriber string) erro
 		if err != nil {
 			return err
 		}
-		p.deadLetter, p.byName, p.toCreate = *arn, true, ""
+		p.deadLetter, p.ownsDeadLetter, p.toCreate = *arn, true, ""
 	}
 	return p.letTopicSend(ctx, p.deadLetter)
 }
@@ -122,7 +122,8 @@ func (p *preparation) checkOnce(ctx context.Context) error {
 // letTopicSend gives a queue a policy by which the topic can send, unless it has one. It ignores HTTP servers, and the
 // queues of other accounts, whose owners must do that.
 func (p *preparation) letTopicSend(ctx context.Context, queue string) error {
-	isOwn := access.AccountInARN(queue) == access.AccountInARN(p.topic) || p.byName && queue == p.deadLetter
+	inTopicAccount := access.AccountInARN(queue) == access.AccountInARN(p.topic)
+	isOwn := inTopicAccount || (p.ownsDeadLetter && queue == p.deadLetter)
 	if !strings.HasPrefix(queue, "arn:") || !isOwn {
 		return nil
 	}
