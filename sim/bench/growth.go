@@ -95,10 +95,7 @@ func growthScenario(g Grown) *scenario.Scenario {
 		s.Workload.Consumers = append(s.Workload.Consumers, workload.Consumer{Queue: name, Max: 1, WaitSeconds: 20,
 			ThinkMs: int(longThought.Milliseconds())})
 	}
-	var backends []string
-	for _, h := range s.Topology.Of(scenario.RoleBackend) {
-		backends = append(backends, h.Name)
-	}
+	backends := scenario.Names(s.Topology.Of(scenario.RoleBackend))
 	s.Faults = []scenario.Fault{{Kind: scenario.SlowCPU, On: backends, Arg: growthSlowness, Stays: true}}
 	if g.Added > 0 {
 		s.Topology.Consoles, s.FaultyPhase = 1, growthStart+AddedBefore

@@ -29,13 +29,8 @@ func tiebreaker() feature {
 		remove: func(s *Scenario) { s.Topology.Tiebreaker, s.Distances = false, nil }}
 }
 
-func inZone(hosts []Host, zone int) (names []string) {
-	for _, h := range hosts {
-		if h.Zone == zone {
-			names = append(names, h.Name)
-		}
-	}
-	return names
+func inZone(hosts []Host, zone int) []string {
+	return namesWhere(hosts, func(h Host) bool { return h.Zone == zone })
 }
 
 // betweenDataCenters draws a fault of the link between the data centers, or a loss of power in a data center.

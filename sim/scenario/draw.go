@@ -176,12 +176,7 @@ func (s *Scenario) KeepsLeaderless(queue string) bool {
 // cells adds a second cell, with a few faults of its own. In half of the seeds an operator removes it.
 func (d *drawer) cells() {
 	d.Topology.Cells = 2
-	var all []string
-	for _, h := range d.Topology.Hosts() {
-		if h.Cell > 0 {
-			all = append(all, h.Name)
-		}
-	}
+	all := d.inLaterCells()
 	for range d.random.IntN(cellFaultsMax + 1) {
 		f := Fault{At: d.between(firstFault, d.FaultyPhase).Round(time.Millisecond), For: d.lasting(), On: all}
 		if f.Kind = []FaultKind{Cut, Kill, Power, Pause, SlowDisk}[d.random.IntN(5)]; f.Kind != Cut || d.random.IntN(2) == 0 {

@@ -98,12 +98,7 @@ func (d *drawer) rottenBacklog() {
 
 // laterDisk lets a host lose its disk that was added, or belongs to a further cell. No other disk may be damaged then.
 func (d *drawer) laterDisk() {
-	hosts, from := []string(nil), firstFault
-	for _, h := range d.Topology.Hosts() {
-		if h.Cell > 0 {
-			hosts = append(hosts, h.Name)
-		}
-	}
+	hosts, from := d.inLaterCells(), firstFault
 	for _, f := range d.Faults {
 		if f.Stays || f.Kind == FolderRot || f.Kind.damagesVictim() {
 			return
@@ -197,13 +192,12 @@ func (d *drawer) broken(damages bool) {
 }
 
 func (d *drawer) everybodyBut(name string) []string {
-	var others []string
-	for _, h := range d.Topology.Hosts() {
-		if h.Name != name {
-			others = append(others, h.Name)
-		}
-	}
-	return others
+	return namesWhere(d.Topology.Hosts(), func(h Host) bool { return h.Name != name })
+}
+
+// inLaterCells returns the hosts of all cells but the first.
+func (d *drawer) inLaterCells() []string {
+	return namesWhere(d.Topology.Hosts(), func(h Host) bool { return h.Cell > 0 })
 }
 
 // spare is the backend host that was not there from the beginning.
@@ -299,13 +293,7 @@ func (d *drawer) sides(f *Fault) {
 	}
 }
 
-func (d *drawer) all(role string) []string {
-	var names []string
-	for _, h := range d.Topology.Of(role) {
-		names = append(names, h.Name)
-	}
-	return names
-}
+func (d *drawer) all(role string) []string { return Names(d.Topology.Of(role)) }
 
 func (d *drawer) pick(role string) string {
 	all := d.all(role)

@@ -52,22 +52,12 @@ func (d *drawer) moment(from, to time.Duration) time.Duration {
 }
 
 // withData returns the hosts of the first cell that have a role from the beginning.
-func (d *drawer) withData(role string) (names []string) {
-	for _, h := range d.Topology.InCell(role, 0) {
-		if !h.Spare {
-			names = append(names, h.Name)
-		}
-	}
-	return names
+func (d *drawer) withData(role string) []string {
+	return namesWhere(d.Topology.InCell(role, 0), func(h Host) bool { return !h.Spare })
 }
 
 // withSpares is withData, and the hosts that may get replicas later.
-func (d *drawer) withSpares(role string) (names []string) {
-	for _, h := range d.Topology.InCell(role, 0) {
-		names = append(names, h.Name)
-	}
-	return names
-}
+func (d *drawer) withSpares(role string) []string { return Names(d.Topology.InCell(role, 0)) }
 
 // hits reports whether a fault is for one of some hosts.
 func (f *Fault) hits(hosts []string) bool {

@@ -129,12 +129,7 @@ func (d *drawer) liveness() {
 	case chance < coreChance+catchUpChance+stillChance:
 		f := Fault{Kind: Cut, On: []string{d.pick(RoleFrontend)}}
 		if d.Topology.Together || d.Topology.Frontends == 1 || d.random.IntN(2) == 0 {
-			f = Fault{Kind: SlowSync, Arg: slowSyncMs}
-			for _, h := range d.Topology.Hosts() {
-				if h.KeepsData() {
-					f.On = append(f.On, h.Name)
-				}
-			}
+			f = Fault{Kind: SlowSync, Arg: slowSyncMs, On: namesWhere(d.Topology.Hosts(), Host.KeepsData)}
 		}
 		d.Liveness = &Liveness{Staying: []Fault{f}, Still: true}
 	}

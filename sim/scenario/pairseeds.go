@@ -248,12 +248,7 @@ func (d *drawer) arrangeSlotOutage(at time.Duration) (end time.Duration) {
 // Unlike a partition that heals, this blocks a caller without a timeout for ever. The clients keep their connections,
 // or they would spend most of the run in timeouts.
 func (d *drawer) arrangeDroppedLinks(at time.Duration) (end time.Duration) {
-	var hosts []string
-	for _, h := range d.Topology.Hosts() {
-		if h.Role != RoleClient {
-			hosts = append(hosts, h.Name)
-		}
-	}
+	hosts := namesWhere(d.Topology.Hosts(), func(h Host) bool { return h.Role != RoleClient })
 	if operations, _ := d.operations(); len(operations) > 0 {
 		d.Faults = append(d.Faults, Fault{Kind: HalfOpen, At: at, On: []string{Actor, Partner}, And: hosts,
 			Aim: &Aim{During: oneOf(d, operations), Times: 1}})
@@ -308,11 +303,6 @@ func (d *drawer) maybeSplitClocks() {
 }
 
 // founders returns the hosts that have a role from the beginning.
-func (d *drawer) founders(role string) (names []string) {
-	for _, h := range d.storing() {
-		if h.Has(role) {
-			names = append(names, h.Name)
-		}
-	}
-	return names
+func (d *drawer) founders(role string) []string {
+	return namesWhere(d.storing(), func(h Host) bool { return h.Has(role) })
 }

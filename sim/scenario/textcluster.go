@@ -89,15 +89,12 @@ func (r *textReader) expandZones(names []string, onlyServers bool) (hosts []stri
 		if err != nil {
 			return nil, err
 		}
-		before := len(hosts)
-		for _, h := range r.Topology.Hosts() {
-			if h.Zone == zone && (h.Serves() || !onlyServers) {
-				hosts = append(hosts, h.Name)
-			}
-		}
-		if len(hosts) == before {
+		meant := func(h Host) bool { return h.Zone == zone && (h.Serves() || !onlyServers) }
+		found := namesWhere(r.Topology.Hosts(), meant)
+		if len(found) == 0 {
 			return nil, fmt.Errorf("%s has no hosts", name)
 		}
+		hosts = append(hosts, found...)
 	}
 	return hosts, nil
 }

@@ -264,3 +264,15 @@ func (t *Topology) HasHostKeys() bool { return t.Secured || t.Together }
 func (t *Topology) HasAdministrator() bool {
 	return t.Protected || t.Secured || t.VIPs > 0 || t.Together && t.Cells > 1
 }
+
+// Names returns the names of hosts.
+func Names(hosts []Host) []string { return namesWhere(hosts, func(Host) bool { return true }) }
+
+func namesWhere(hosts []Host, is func(Host) bool) (names []string) {
+	for _, h := range hosts {
+		if is(h) {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
