@@ -54,10 +54,7 @@ func (d *Disk) Rot(rng *rand.Rand, allowed func(name string) bool) (Damage, bool
 		return Damage{}, false
 	}
 	file := files[rng.IntN(len(files))]
-	content, err := d.stored.Contents(file.Name)
-	if err != nil {
-		panic(fmt.Sprintf("disk: %s is listed and cannot be read: %v", file.Name, err))
-	}
+	content := d.content(file.Name)
 	offset := int64(0)
 	for range rotTries {
 		offset = rng.Int64N(min(file.Size, file.DurableSize))

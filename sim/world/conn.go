@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"time"
 
 	"chasqui/node/virtual/abi"
@@ -110,7 +111,7 @@ func (f *flow) hold(p packet) {
 		return
 	}
 	f.heldAt = f.w.now
-	f.w.links.addHeld(f)
+	f.w.links.held = append(f.w.links.held, f)
 	f.timeout = f.w.After(f.w.cfg.GiveUpAfter, func() {
 		f.discardHeld()
 		f.from.fail(abi.TimedOut)
@@ -145,7 +146,7 @@ func (f *flow) retransmitNow() {
 // discardHeld discards the held packets and cancels their timers.
 func (f *flow) discardHeld() {
 	if len(f.held) > 0 {
-		f.w.links.removeHeld(f)
+		f.w.links.held = slices.DeleteFunc(f.w.links.held, func(other *flow) bool { return other == f })
 		f.timeout.Cancel()
 	}
 	f.held = nil
@@ -279,12 +280,7 @@ func (h *Host) register(e *endpoint) {
 func (h *Host) unregister(e *endpoint) {
 	delete(h.endpoints, e.id)
 	e.id = 0
-	for i, other := range h.endpointList {
-		if other == e {
-			h.endpointList = append(h.endpointList[:i], h.endpointList[i+1:]...)
-			return
-		}
-	}
+	h.endpointList = slices.DeleteFunc(h.endpointList, func(other *endpoint) bool { return other == e })
 }
 
 // dropConnections closes all connections and listeners of a program that has ended.

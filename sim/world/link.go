@@ -192,16 +192,3 @@ func (l *links) retransmitTo(h *Host) {
 		}
 	}
 }
-
-func (l *links) addHeld(f *flow) {
-	l.held = append(l.held, f)
-}
-
-func (l *links) removeHeld(f *flow) {
-	for i, other := range l.held {
-		if other == f {
-			l.held = append(l.held[:i], l.held[i+1:]...)
-			return
-		}
-	}
-}

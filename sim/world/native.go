@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -100,12 +101,7 @@ func (p *native) resume(t *thread) {
 	p.current = nil
 	if !alive {
 		t.ended = true
-		for i, other := range p.threads {
-			if other == t {
-				p.threads = append(p.threads[:i], p.threads[i+1:]...)
-				break
-			}
-		}
+		p.threads = slices.DeleteFunc(p.threads, func(other *thread) bool { return other == t })
 	}
 }
 
@@ -283,14 +279,19 @@ type nativeConn struct {
 
 var _ net.Conn = (*nativeConn)(nil)
 
-// timeLeft returns the time until the deadline, and whether the deadline has passed. Without a deadline it returns
-// noTimeout.
-func (c *nativeConn) timeLeft(deadline time.Time) (d time.Duration, expired bool) {
-	if deadline.IsZero() {
-		return noTimeout, false
+// await blocks the current thread as one of the connection's waiters. It reports whether the deadline has passed.
+func (c *nativeConn) await(waiter **thread, deadline time.Time) (expired bool) {
+	left := noTimeout
+	if !deadline.IsZero() {
+		left = deadline.Sub(Native{c.p}.Time())
+		if left <= 0 {
+			return true
+		}
 	}
-	d = deadline.Sub(Native{c.p}.Time())
-	return max(d, 0), d <= 0
+	*waiter = c.p.current
+	expired = c.p.park(left)
+	*waiter = nil
+	return expired
 }
 
 // Read blocks until data has arrived, and returns it.
@@ -309,14 +310,7 @@ func (c *nativeConn) Read(b []byte) (int, error) {
 		default:
 			return n, nil
 		}
-		d, expired := c.timeLeft(c.readDeadline)
-		if expired {
-			return 0, os.ErrDeadlineExceeded
-		}
-		c.waiters.read = c.p.current
-		timeUp := c.p.park(d)
-		c.waiters.read = nil
-		if timeUp {
+		if c.await(&c.waiters.read, c.readDeadline) {
 			return 0, os.ErrDeadlineExceeded
 		}
 	}
@@ -337,14 +331,7 @@ func (c *nativeConn) Write(b []byte) (int, error) {
 		case errno != abi.WouldBlock:
 			return written, systemError(errno)
 		}
-		d, expired := c.timeLeft(c.writeDeadline)
-		if expired {
-			return written, os.ErrDeadlineExceeded
-		}
-		c.waiters.write = c.p.current
-		timeUp := c.p.park(d)
-		c.waiters.write = nil
-		if timeUp {
+		if c.await(&c.waiters.write, c.writeDeadline) {
 			return written, os.ErrDeadlineExceeded
 		}
 	}
