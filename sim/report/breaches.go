@@ -43,11 +43,7 @@ func (f *facts) findBreaches() {
 		}
 		b.messages = f.subjects(&b)
 		if len(b.operations) == 0 {
-			for _, m := range b.messages {
-				b.operations = append(b.operations, f.messages.all[m].operations...)
-			}
-			slices.Sort(b.operations)
-			b.operations = slices.Compact(b.operations)
+			b.operations = f.shows(&b)
 		}
 		f.place(&b)
 		f.breaches = append(f.breaches, b)
@@ -88,11 +84,7 @@ func (f *facts) place(b *breach) {
 		b.from, b.to = max(0, b.at-beforeBreach), b.at
 		return
 	}
-	b.from = f.end
-	for _, i := range b.operations {
-		op := &f.result.History[i]
-		b.from, b.to = min(b.from, time.Duration(op.Call)), max(b.to, time.Duration(op.Return))
-	}
+	b.from, b.to = f.during(b.operations)
 	switch {
 	case b.AtMs != 0:
 	case b.Rule == "lost": // it shows only when all is over

@@ -25,26 +25,37 @@ func (f *facts) findCopies() {
 	}
 }
 
-// lacks reports whether a host did not have a message at a moment although others had, and no consumer had deleted it.
-func (f *facts) lacks(host, message int, at time.Duration) bool {
-	known, where := false, outcome.Gone
+// placeOn returns where a host has a message at a moment.
+func (f *facts) placeOn(host, message int, at time.Duration) outcome.Place {
+	where := outcome.Gone
 	for _, k := range f.kept[message] {
-		if k.at <= at {
-			known = true
-			if k.host == host {
-				where = k.where
-			}
+		if k.host == host && k.at <= at {
+			where = k.where
 		}
 	}
-	return known && where == outcome.Gone && !f.deleted(message, at)
+	return where
+}
+
+// lacks reports whether a host did not have a message at a moment although others had, and no consumer had deleted it.
+func (f *facts) lacks(host, message int, at time.Duration) bool {
+	known := slices.ContainsFunc(f.kept[message], func(k kept) bool { return k.at <= at })
+	return known && f.placeOn(host, message, at) == outcome.Gone && !f.deleted(message, at)
 }
 
 // deleted reports whether a client had deleted a message before some moment.
 func (f *facts) deleted(message int, at time.Duration) bool {
-	return slices.ContainsFunc(f.messages.all[message].operations, func(i int) bool {
+	return len(f.succeeded(linearizability.Delete, message, at)) > 0
+}
+
+// succeeded returns the clients whose operations of a kind on a message had succeeded at a moment.
+func (f *facts) succeeded(kind linearizability.Kind, message int, at time.Duration) (clients []string) {
+	for _, i := range f.messages.all[message].operations {
 		op := &f.result.History[i]
-		return op.Kind == linearizability.Delete && op.Outcome == linearizability.OK && time.Duration(op.Return) <= at
-	})
+		if op.Kind == kind && op.Outcome == linearizability.OK && time.Duration(op.Return) <= at {
+			clients = append(clients, op.Client)
+		}
+	}
+	return clients
 }
 
 // tellCopies says which hosts have the message of an operation at a moment, and where; nothing if that is not known.
@@ -52,15 +63,9 @@ func (f *facts) tellCopies(operation int, at time.Duration) string {
 	if len(f.messages.of[operation]) != 1 {
 		return ""
 	}
-	places := map[int]outcome.Place{}
-	for _, k := range f.kept[f.messages.of[operation][0]] {
-		if k.at <= at {
-			places[k.host] = k.where
-		}
-	}
 	var onDisk, inMemory []string
 	for i := range f.hosts {
-		switch places[i] {
+		switch f.placeOn(i, f.messages.of[operation][0], at) {
 		case outcome.OnDisk:
 			onDisk = append(onDisk, f.hosts[i].name)
 		case outcome.InMemory:

@@ -26,8 +26,7 @@ type message struct {
 // grouping joins names into sets: parent[i] leads from the i-th name towards the one that stands for its set.
 type grouping struct {
 	parent []int
-	names  []string
-	number map[string]int
+	names  words
 }
 
 func (g *grouping) root(i int) int {
@@ -43,11 +42,9 @@ func (g *grouping) add(prefix, name string) int {
 	if name == "" {
 		return -1
 	}
-	name = prefix + name
-	i, ok := g.number[name]
-	if !ok {
-		i = len(g.names)
-		g.names, g.parent, g.number[name] = append(g.names, name), append(g.parent, i), i
+	i := g.names.index(prefix + name)
+	if i == len(g.parent) {
+		g.parent = append(g.parent, i)
 	}
 	return i
 }
@@ -70,7 +67,7 @@ func (g *grouping) join(id, body string) int {
 
 // groupMessages groups the operations of a history.
 func groupMessages(history []linearizability.Operation) *messages {
-	g := &grouping{number: map[string]int{}}
+	g := &grouping{}
 	each := func(op *linearizability.Operation, f func(id, body string)) {
 		if op.MessageID != "" || op.Body != "" {
 			f(op.MessageID, op.Body)
@@ -103,7 +100,7 @@ func groupMessages(history []linearizability.Operation) *messages {
 			m.of[i] = append(m.of[i], number)
 		})
 	}
-	for i, name := range g.names {
+	for i, name := range g.names.list {
 		number := numbers[g.root(i)]
 		m.named[name[1:]] = number
 		if found := &m.all[number]; name[0] == 'i' {

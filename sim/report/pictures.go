@@ -390,12 +390,7 @@ func (p *pictured) copyOn(h int, at time.Duration) string {
 	if len(p.about) != 1 || p.anonymous || p.deleted(p.about[0], at) {
 		return ""
 	}
-	where := outcome.Gone
-	for _, k := range p.kept[p.about[0]] {
-		if k.host == h && k.at <= at {
-			where = k.where
-		}
-	}
+	where := p.placeOn(h, p.about[0], at)
 	return [...]string{outcome.Gone: "", outcome.InMemory: "memory", outcome.OnDisk: "disk"}[where]
 }
 

@@ -90,15 +90,7 @@ func (f *facts) addLatencies(all map[string]string) {
 
 // addMedians measures the successful sends during the faults, as Cost does.
 func (f *facts) addMedians(all map[string]string) {
-	sends := map[string][]time.Duration{}
-	fault := f.firstFault()
-	for i := range f.result.History {
-		op := &f.result.History[i]
-		during := time.Duration(op.Call) >= fault && time.Duration(op.Call) < f.result.Scenario.FaultyPhase
-		if op.Kind == linearizability.Send && op.Outcome == linearizability.OK && during {
-			sends[op.Queue] = append(sends[op.Queue], time.Duration(op.Return-op.Call))
-		}
-	}
+	sends, _ := f.sendsDuringFaults()
 	if len(sends) > queuesShown {
 		return
 	}

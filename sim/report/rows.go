@@ -128,7 +128,7 @@ func (p *pictured) messageRow(message int, at time.Duration, broken bool) Row {
 				ids[id] = true
 			}
 			left := returned + time.Duration(op.VisibilitySeconds)*time.Second - at
-			if left >= simultaneous && !p.deletedBy(op.Client, message, at) {
+			if left >= simultaneous && !slices.Contains(p.succeeded(linearizability.Delete, message, at), op.Client) {
 				holders = append(holders, cell("", "%s holds it for %s more", op.Client, tenths(left)))
 			}
 		}
@@ -158,15 +158,6 @@ func (f *facts) unsent(producer string, at time.Duration) Cell {
 		}
 	}
 	return cell("", "not sent yet")
-}
-
-// deletedBy reports whether a client had deleted a message before some moment.
-func (f *facts) deletedBy(client string, message int, at time.Duration) bool {
-	return slices.ContainsFunc(f.messages.all[message].operations, func(i int) bool {
-		op := &f.result.History[i]
-		done := op.Outcome == linearizability.OK && time.Duration(op.Return) <= at
-		return op.Kind == linearizability.Delete && op.Client == client && done
-	})
 }
 
 // sendState says how the sends to a queue fare at a moment. A send that waits outweighs those that succeed.

@@ -153,10 +153,7 @@ func (f *facts) longest(until time.Duration) int {
 
 // acknowledged reports whether a producer had heard before some moment that a message is stored.
 func (f *facts) acknowledged(message int, at time.Duration) bool {
-	return slices.ContainsFunc(f.messages.all[message].operations, func(i int) bool {
-		op := &f.result.History[i]
-		return op.Kind == linearizability.Send && op.Outcome == linearizability.OK && time.Duration(op.Return) <= at
-	})
+	return len(f.succeeded(linearizability.Send, message, at)) > 0
 }
 
 // holder returns who had received a message before an operation, and for how long he may still work on it. same says

@@ -191,7 +191,7 @@ func (f *facts) inForce(s *span, at time.Duration) bool {
 	return s.lasts() && s.from <= at && (at < s.to || s.stays || s.to == f.end)
 }
 
-// faultsBefore returns the faults that begin until a moment.
+// faultsBefore returns the faults that begin until a moment. Spans without a kind are details of these.
 func (f *facts) faultsBefore(until time.Duration) (faults []int) {
 	for i := range f.spans {
 		if f.spans[i].from <= until && f.spans[i].kind != "" {

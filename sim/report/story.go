@@ -262,11 +262,7 @@ func (f *facts) focus() (from, to, horizon time.Duration) {
 // faultsNear returns those of the faults until the horizon that are nearest to some time, in the order of their begins,
 // and how many there were.
 func (f *facts) faultsNear(from, to, horizon time.Duration) (told []int, all int) {
-	for i := range f.spans {
-		if f.spans[i].from <= horizon && f.spans[i].kind != "" { // others are details of one of these
-			told = append(told, i)
-		}
-	}
+	told = f.faultsBefore(horizon)
 	all = len(told)
 	if len(f.breaches) > 0 { // the last ones before it are more likely to be its cause than the first ones
 		slices.Reverse(told)
@@ -337,9 +333,9 @@ func (f *facts) firstFault() time.Duration {
 	return first
 }
 
-// tellSends tells how long sends took that were called between the first fault and the end of all, if queues are of
-// different kinds.
-func (f *facts) tellSends() []string {
+// sendsDuringFaults measures the sends that were called between the first fault and the end of all, by queue: how long
+// the successful ones took, and how many others there were.
+func (f *facts) sendsDuringFaults() (took map[string][]time.Duration, unanswered map[string]int) {
 	first, took, unanswered := f.firstFault(), map[string][]time.Duration{}, map[string]int{}
 	for i := range f.result.History {
 		op := &f.result.History[i]
@@ -353,6 +349,12 @@ func (f *facts) tellSends() []string {
 			unanswered[op.Queue]++
 		}
 	}
+	return took, unanswered
+}
+
+// tellSends tells how long sends took during the faults, if queues are of different kinds.
+func (f *facts) tellSends() []string {
+	took, unanswered := f.sendsDuringFaults()
 	var told []string
 	kinds := map[bool]bool{}
 	for _, q := range f.result.Scenario.Workload.Queues {
@@ -456,19 +458,11 @@ func (f *facts) asynchronous() (queues []string) {
 
 // lost returns how many messages a queue has accepted, and which of them never came.
 func (f *facts) lost(queue string) (accepted int, lost []int) {
-	came := map[int]bool{}
-	for i := range f.result.History {
-		if f.result.History[i].Kind == linearizability.Receive {
-			for _, m := range f.messages.of[i] {
-				came[m] = true
-			}
-		}
-	}
 	for i := range f.result.History {
 		if op := &f.result.History[i]; op.Queue == queue && op.Kind == linearizability.Send && op.Outcome ==
 			linearizability.OK {
 			accepted++
-			if m := f.messages.of[i]; len(m) > 0 && !came[m[0]] {
+			if m := f.messages.of[i]; len(m) > 0 && !f.received(m[0]) {
 				lost = append(lost, m[0])
 			}
 		}

@@ -59,15 +59,11 @@ func shorten(text string, bytes int) string {
 
 // threads are the names of the client threads in the order of their first operation.
 func (f *facts) threads() []string {
-	var names []string
-	seen := map[string]bool{}
+	var names words
 	for i := range f.result.History {
-		if name := f.result.History[i].Client; !seen[name] {
-			seen[name] = true
-			names = append(names, name)
-		}
+		names.index(f.result.History[i].Client)
 	}
-	return names
+	return names.list
 }
 
 // tellSpan tells a fault in one line.
