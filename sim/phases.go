@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chasqui/linearizability"
+	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
@@ -171,9 +172,7 @@ func (r *run) finishResult() {
 	res.Ledger = r.Clients.Judged() // the counts of the end-to-end message ledger
 	res.History = r.Recorder.History()
 	res.Network = r.Clients.Passed() // the operations on the queues that the ledger covers
-	for _, m := range r.Cluster.Members {
-		res.Hosts = append(res.Hosts, m.Spec.Name)
-	}
+	res.Hosts = cluster.NamesOf(r.Cluster.Members)
 	switch {
 	case r.options.skipFinalChecks:
 	case res.CutShort:

@@ -41,8 +41,7 @@ func (c *MetadataHosts) Check() error {
 			}
 			end := c.Cluster.HostOperator().Run(c.Operator, []string{"account", "create", fmt.Sprint(metadataAccount + attempt)},
 				0)
-			status, ok := cluster.ReadPlacement(c.Cluster.HostOperator().Run(c.Operator, []string{"status", "-o", "json"},
-				0).Said)
+			status, ok := cluster.ReadPlacement(c.Cluster.HostOperator().Status())
 			switch {
 			case !cluster.Succeeded(end):
 				missing = "operators cannot change anything"

@@ -100,7 +100,7 @@ func (c *Placement) Check() error {
 	c.Operator.Go("status", func() {
 		for wrong != "" {
 			if !c.Cluster.OperatorBusy {
-				said := operator.Run(c.Operator, []string{"status", "-o", "json"}, 0).Said
+				said := operator.Status()
 				c.checkMajorities(said)
 				wrong = c.misplaced(said)
 				if wrong != "" && !c.removeGone(operator, said) {
@@ -186,10 +186,7 @@ func (c *Placement) misplaced(said string) string {
 		for _, id := range ids {
 			held[id]++
 		}
-		var all []string
-		for _, m := range inCell(c.Cluster.Member(ids[0]).Spec.Cell) {
-			all = append(all, m.Spec.Name)
-		}
+		all := cluster.NamesOf(inCell(c.Cluster.Member(ids[0]).Spec.Cell))
 		if slot.Moving || len(ids) != replicas || zones(ids) < min(replicas, zones(all)) {
 			return fmt.Sprintf("slot %d has replicas on %s: %s", slot.Slot, strings.Join(ids, ", "),
 				strings.Join(status.Placement, "; "))

@@ -236,11 +236,7 @@ func applicationAddress(t *scenario.Topology) string {
 
 // Tell adds an event (outcome.Moment) to the result's timeline.
 func (c *Cluster) Tell(hosts []*Member, kind, text string) {
-	m := outcome.Moment{At: c.World.Now(), Kind: kind, Text: text}
-	for _, h := range hosts {
-		m.Hosts = append(m.Hosts, h.Spec.Name)
-	}
-	c.Result.Tell(m) // appends to the timeline
+	c.Result.Tell(outcome.Moment{At: c.World.Now(), Kind: kind, Text: text, Hosts: NamesOf(hosts)})
 }
 
 // Congest delays the frontends' requests to backends, or ends that if late is 0.

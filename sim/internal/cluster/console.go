@@ -42,6 +42,11 @@ func (c *Console) Run(env workload.Env, arguments []string, patience time.Durati
 	return c.RunWith(env, arguments, keyFlags(&c.cluster.Scenario.Topology), patience)
 }
 
+// Status returns the output of "chasqui status" as JSON. It is for the operator's threads.
+func (c *Console) Status() string {
+	return c.Run(c.cluster.Operator, []string{"status", "-o", "json"}, 0).Said
+}
+
 // RunWith is like Run, with other flags for the key.
 func (c *Console) RunWith(env workload.Env, arguments, keys []string, patience time.Duration) workload.Ending {
 	args := append([]string{"chasqui"}, arguments...)
@@ -83,7 +88,8 @@ func (c *Console) execute(env workload.Env, args []string, patience time.Duratio
 	w, started := c.cluster.World, env.Now()
 	// Programs are begun and ended by events of the world, and not on the thread of another host.
 	w.After(0, func() {
-		if c.boot(args); killAt > 0 {
+		c.cluster.launch(c.Member.Host, c.program(), args, append(environment(), knobs.PassphraseRounds.Set(100)))
+		if killAt > 0 {
 			c.Member.Host.CrashAtCall(killAt, world.CrashKill)
 		}
 	})
@@ -108,16 +114,6 @@ func (c *Console) delaysInvitation(args []string) bool {
 		slices.ContainsFunc(c.cluster.Members, func(m *Member) bool { return m.awaitsToken })
 }
 
-func (c *Console) boot(args []string) {
-	err := c.Member.Host.Boot(func(h *world.Host) (world.Guest, error) {
-		env := append(environment(), knobs.PassphraseRounds.Set(100))
-		return c.program().Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
-	})
-	if err != nil {
-		c.cluster.World.Fail(err)
-	}
-}
-
 // program returns this version. Backups need the version of the hosts, which may be the next version.
 func (con *Console) program() *wasi.Program {
 	c := con.cluster
@@ -129,10 +125,15 @@ func (con *Console) program() *wasi.Program {
 }
 
 func (c *Console) output(_ *world.Host, _ int32, p []byte) {
-	if c.cluster.log != nil {
-		c.cluster.log(c.cluster.World.Now(), c.Member.Spec.Name, p)
+	c.said = c.cluster.keepOutput(c.Member.Spec.Name, c.said, p)
+}
+
+// keepOutput logs what a command has written, and appends it to its earlier output, up to outputMax.
+func (c *Cluster) keepOutput(host string, kept, p []byte) []byte {
+	if c.log != nil {
+		c.log(c.World.Now(), host, p)
 	}
-	c.said = append(c.said, p[:min(len(p), outputMax-len(c.said))]...)
+	return append(kept, p[:min(len(p), outputMax-len(kept))]...)
 }
 
 // ended notes the end of a command. A command may fail, but only with a documented exit code.

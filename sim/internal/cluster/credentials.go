@@ -55,10 +55,8 @@ func (f *Files) trustPolicy() []byte {
 
 // IssuerKey returns the issuer's key of a number. The issuer never has the key 0.
 func (f *Files) IssuerKey(serial int) *ecdsa.PrivateKey {
-	secret, stream := make([]byte, 32), f.World.Stream(fmt.Sprint("issuer/key-", serial))
-	for i := 1; i < len(secret); i++ { // the first byte is 0, so that the number is below the order of the curve
-		secret[i] = byte(stream.Uint32())
-	}
+	// The first byte is 0, so that the number is below the order of the curve.
+	secret := append([]byte{0}, f.drawSecret(fmt.Sprint("issuer/key-", serial), 31)...)
 	return pki.Must(ecdsa.ParseRawPrivateKey(elliptic.P256(), secret))
 }
 

@@ -39,12 +39,16 @@ func (f *Files) Keyring() []byte { return f.DrawKeyring("keyring") }
 
 // DrawKeyring returns the same keyring for each name.
 func (f *Files) DrawKeyring(name string) []byte {
-	key := make([]byte, 32)
-	secrets := f.World.Stream(name)
-	for i := range key {
-		key[i] = byte(secrets.Uint32())
+	return []byte(KeyringHeader + base64.StdEncoding.EncodeToString(f.drawSecret(name, 32)) + "\n")
+}
+
+// drawSecret returns the first bytes of the random stream with a name.
+func (f *Files) drawSecret(name string, size int) []byte {
+	secret, stream := make([]byte, size), f.World.Stream(name)
+	for i := range secret {
+		secret[i] = byte(stream.Uint32())
 	}
-	return []byte(KeyringHeader + base64.StdEncoding.EncodeToString(key) + "\n")
+	return secret
 }
 
 // GiveKeyring replaces the keyring of all frontends.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 
+	"chasqui/sim/internal/pki"
 	"chasqui/sim/scenario"
 )
 
@@ -32,19 +33,9 @@ type hostKey struct {
 
 // makeHostKey draws the key of a host.
 func (f *Files) makeHostKey(name string) hostKey {
-	seed, random := make([]byte, ed25519.SeedSize), f.World.Stream("host-key/"+name)
-	for i := range seed {
-		seed[i] = byte(random.Uint32())
-	}
-	private := ed25519.NewKeyFromSeed(seed)
-	file, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		f.World.Fail(fmt.Errorf("encode the key of %s: %w", name, err))
-	}
-	public, err := x509.MarshalPKIXPublicKey(private.Public())
-	if err != nil {
-		f.World.Fail(fmt.Errorf("encode the public key of %s: %w", name, err))
-	}
+	private := ed25519.NewKeyFromSeed(f.drawSecret("host-key/"+name, ed25519.SeedSize))
+	file := pki.Must(x509.MarshalPKCS8PrivateKey(private))
+	public := pki.Must(x509.MarshalPKIXPublicKey(private.Public()))
 	sum := sha256.Sum256(public)
 	return hostKey{pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: file}),
 		"SHA256:" + base64.RawStdEncoding.EncodeToString(sum[:])}

@@ -95,35 +95,28 @@ func (c *Cluster) Member(name string) *Member {
 
 // OfRole returns the hosts that have a role, including spare and removed hosts.
 func (c *Cluster) OfRole(role string) []*Member {
-	var all []*Member
-	for _, m := range c.Members {
-		if m.Spec.Has(role) {
-			all = append(all, m)
-		}
-	}
-	return all
+	return c.where(func(m *Member) bool { return m.Spec.Has(role) })
 }
 
 // OfZone returns the hosts of a zone, without clients and the application.
 func (c *Cluster) OfZone(zone int) []*Member {
-	var all []*Member
-	for _, m := range c.Members {
-		if m.Spec.Zone == zone && m.Spec.Role != scenario.RoleClient && m.Spec.Role != scenario.RoleApplication {
-			all = append(all, m)
-		}
-	}
-	return all
+	return c.where(func(m *Member) bool {
+		return m.Spec.Zone == zone && m.Spec.Role != scenario.RoleClient && m.Spec.Role != scenario.RoleApplication
+	})
 }
 
 // Servers are the hosts that the cluster consists of.
 func (c *Cluster) Servers() []*Member {
-	var all []*Member
+	return c.where(func(m *Member) bool { return m.Spec.Serves() })
+}
+
+func (c *Cluster) where(is func(m *Member) bool) (found []*Member) {
 	for _, m := range c.Members {
-		if m.Spec.Serves() {
-			all = append(all, m)
+		if is(m) {
+			found = append(found, m)
 		}
 	}
-	return all
+	return found
 }
 
 // Present returns the hosts with a role that belong to the installation now.
@@ -155,13 +148,7 @@ func (c *Cluster) Resolve(names []string) []*Member {
 
 // Others returns all hosts except the given ones.
 func (c *Cluster) Others(than []*Member) []*Member {
-	var all []*Member
-	for _, m := range c.Members {
-		if !slices.Contains(than, m) {
-			all = append(all, m)
-		}
-	}
-	return all
+	return c.where(func(m *Member) bool { return !slices.Contains(than, m) })
 }
 
 // NamesOf returns the names of hosts.

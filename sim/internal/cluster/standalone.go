@@ -5,7 +5,6 @@ import (
 
 	"chasqui/node/virtual/abi"
 	"chasqui/sim/disk"
-	"chasqui/sim/wasi"
 	"chasqui/sim/world"
 )
 
@@ -40,22 +39,16 @@ func (c *Cluster) NewStandalone(name, ip string) *Standalone {
 func (s *Standalone) Start(args ...string) {
 	c := s.cluster
 	s.Output, s.End = nil, nil
-	options := wasi.Options{Args: append([]string{"chasqui"}, args...), MemoryLimitPages: memoryPages,
-		Env: append(environment(), "CHASQUI_TOPIC_SIGNATURES=off")} // RSA is slow in WebAssembly
+	line := append([]string{"chasqui"}, args...)
+	env := append(environment(), "CHASQUI_TOPIC_SIGNATURES=off") // RSA is slow in WebAssembly
 	c.World.After(0, func() {
 		c.Tell(nil, "log", fmt.Sprintf("%s starts chasqui %s", s.Host.Name(), args[0]))
-		err := s.Host.Boot(func(h *world.Host) (world.Guest, error) { return c.Versions.program.Start(h, options) })
-		if err != nil {
-			c.World.Fail(err)
-		}
+		c.launch(s.Host, c.Versions.program, line, env)
 	})
 }
 
 func (s *Standalone) output(_ *world.Host, _ int32, p []byte) {
-	if c := s.cluster; c.log != nil {
-		c.log(c.World.Now(), s.Host.Name(), p)
-	}
-	s.Output = append(s.Output, p[:min(len(p), outputMax-len(s.Output))]...)
+	s.Output = s.cluster.keepOutput(s.Host.Name(), s.Output, p)
 }
 
 func (s *Standalone) ended(_ *world.Host, end world.End) {

@@ -154,13 +154,16 @@ func (c *Cluster) boot(m *Member) {
 	}
 	m.StopRequested, m.StartedAt, m.RanOther = false, c.World.Now(), m.NextIsOther
 	c.Tell([]*Member{m}, "boot", fmt.Sprintf("%s starts (%d)", m.Spec.Name, m.Host.Incarnation()+1))
-	err := m.Host.Boot(func(h *world.Host) (world.Guest, error) {
-		return c.Versions.programOf(m).Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
-	})
-	if err != nil {
+	c.launch(m.Host, c.Versions.programOf(m), args, env)
+	c.World.Aside(c.World.Now()+readTime, func() { c.RecountCopies(m, outcome.OnDisk) })
+}
+
+// launch starts a program on a host. If that is impossible, the run fails.
+func (c *Cluster) launch(host *world.Host, p *wasi.Program, args, env []string) {
+	options := wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages}
+	if err := host.Boot(func(h *world.Host) (world.Guest, error) { return p.Start(h, options) }); err != nil {
 		c.World.Fail(err)
 	}
-	c.World.Aside(c.World.Now()+readTime, func() { c.RecountCopies(m, outcome.OnDisk) })
 }
 
 // ended handles every end of a host's program.

@@ -7,7 +7,6 @@ import (
 
 	"chasqui/sim/disk"
 	"chasqui/sim/scenario"
-	"chasqui/sim/wasi"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
@@ -66,12 +65,7 @@ func (w *Workbench) Execute(rule string, args []string, done func(end workload.E
 	c, before, said := w.cluster, w.Disk.Files(), []byte(nil)
 	task := c.BeginTask(rule, CommandName(args))
 	spec := world.HostSpec{Name: w.Name, IP: fmt.Sprint("10.9.0.", c.workbenches), Disk: w.Disk}
-	spec.Output = func(_ *world.Host, _ int32, p []byte) {
-		if c.log != nil {
-			c.log(c.World.Now(), w.Name, p)
-		}
-		said = append(said, p[:min(len(p), outputMax-len(said))]...)
-	}
+	spec.Output = func(_ *world.Host, _ int32, p []byte) { said = c.keepOutput(w.Name, said, p) }
 	spec.Ended = func(_ *world.Host, end world.End) {
 		if c.Finished {
 			return
@@ -96,11 +90,5 @@ func (w *Workbench) Execute(rule string, args []string, done func(end workload.E
 	if c.Scenario.Versions == scenario.VersionNext && c.Versions.Other() != nil {
 		program = c.Versions.Other()
 	}
-	err := c.World.AddHost(spec).Boot(func(h *world.Host) (world.Guest, error) {
-		return program.Start(h, wasi.Options{Args: args, Env: []string{"TZ=UTC", "GOGC=" + collectAt},
-			MemoryLimitPages: memoryPages})
-	})
-	if err != nil {
-		c.World.Fail(err)
-	}
+	c.launch(c.World.AddHost(spec), program, args, []string{"TZ=UTC", "GOGC=" + collectAt})
 }

@@ -65,10 +65,7 @@ func withDisks(hosts []*cluster.Member) []*cluster.Member {
 func (effects) BitRot() effect { return effect{begin: rot, diskProbe: "rot"} }
 
 func rot(in *Injector, a *Active) bool {
-	for _, m := range a.Hosts {
-		if m.Disk == nil {
-			continue
-		}
+	for _, m := range withDisks(a.Hosts) {
 		for flipped := int64(0); flipped < max(1, a.Arg); flipped++ {
 			where, ok := disk.Damage{}, false
 			if a.Arg > 0 {
@@ -173,20 +170,16 @@ func (effects) LyingDisk() effect {
 // it had an effect is counted by the disk's probes.
 func onDisk(probe string, begin func(d *disk.Disk, arg int64), lift func(d *disk.Disk)) effect {
 	e := effect{diskProbe: probe, begin: func(in *Injector, a *Active) bool {
-		for _, m := range a.Hosts {
-			if m.Disk != nil {
-				begin(m.Disk, a.Arg)
-				m.Harm = max(m.Harm, harmOf(&a.Fault))
-			}
+		for _, m := range withDisks(a.Hosts) {
+			begin(m.Disk, a.Arg)
+			m.Harm = max(m.Harm, harmOf(&a.Fault))
 		}
 		return false
 	}}
 	if lift != nil {
 		e.lift = func(in *Injector, a *Active) {
-			for _, m := range a.Hosts {
-				if m.Disk != nil {
-					lift(m.Disk)
-				}
+			for _, m := range withDisks(a.Hosts) {
+				lift(m.Disk)
 			}
 		}
 	}

@@ -29,18 +29,14 @@ func grow(in *Injector, a *Active) bool {
 	c.OperatorBusy = true
 	in.Operator.Go("operator of the growth", func() {
 		for _, m := range newcomers {
-			token := cluster.TokenIn(in.insist("host", "invite", m.Spec.Name, "--role=all"))
-			in.World.After(0, func() {
-				m.Token, m.Presence = token, cluster.Present
-				c.BootAfter(m, 0)
-			})
+			in.join(m, in.insist("host", "invite", m.Spec.Name, "--role=all"))
 		}
 		want := `"any_host": true`
 		if a.Arg > 0 {
 			in.abandon(newcomers, time.Duration(a.Arg)*time.Millisecond)
 			want = "has one copy of its data"
 		}
-		for !strings.Contains(c.HostOperator().Run(in.Operator, []string{"status", "-o", "json"}, 0).Said, want) {
+		for !strings.Contains(c.HostOperator().Status(), want) {
 			in.Operator.Sleep(growthPause)
 		}
 		in.World.After(0, func() {
@@ -57,15 +53,28 @@ func grow(in *Injector, a *Active) bool {
 func (in *Injector) abandon(newcomers []*cluster.Member, after time.Duration) {
 	for _, m := range []*cluster.Member{newcomers[1], newcomers[0]} {
 		in.Operator.Sleep(after)
-		in.World.After(0, func() {
-			m.Presence, m.Removing = cluster.Removed, true
-			m.Host.Crash(world.CrashPower)
-		})
+		in.lose(m)
 		after = loneNewcomerTime
 	}
 	for _, m := range newcomers {
 		in.insist("host", "remove", m.Spec.Name, "--wait="+adviceWait.String())
 	}
+}
+
+// join starts a new machine with the token in the output of its invitation. Like lose, it is for an operator's thread.
+func (in *Injector) join(m *cluster.Member, invitation string) {
+	in.World.After(0, func() {
+		m.Token, m.Presence = cluster.TokenIn(invitation), cluster.Present
+		in.cluster.BootAfter(m, 0)
+	})
+}
+
+// lose destroys a machine.
+func (in *Injector) lose(m *cluster.Member) {
+	in.World.After(0, func() {
+		m.Presence, m.Removing = cluster.Removed, true
+		m.Host.Crash(world.CrashPower)
+	})
 }
 
 // insist repeats a command of the operator of hosts until it succeeds, and returns its output.

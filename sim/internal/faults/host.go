@@ -40,20 +40,18 @@ func crash(a *Active, how world.CrashKind) bool {
 	return hit
 }
 
-func (effects) KillAtCall() effect { return effect{begin: killAtCall} }
+func (effects) KillAtCall() effect { return crashAtCall(world.CrashKill) }
 
-func killAtCall(in *Injector, a *Active) bool { return crashAtCall(a, world.CrashKill) }
+func (effects) PowerAtCall() effect { return crashAtCall(world.CrashPower) }
 
-func (effects) PowerAtCall() effect { return effect{begin: powerOffAtCall} }
-
-func powerOffAtCall(in *Injector, a *Active) bool { return crashAtCall(a, world.CrashPower) }
-
-func crashAtCall(a *Active, how world.CrashKind) bool {
-	for _, m := range a.Hosts {
-		m.Host.CrashAtCall(uint64(a.Arg), how)
-		m.ScheduledCrash = a.Kind
-	}
-	return false
+func crashAtCall(how world.CrashKind) effect {
+	return effect{begin: func(_ *Injector, a *Active) bool {
+		for _, m := range a.Hosts {
+			m.Host.CrashAtCall(uint64(a.Arg), how)
+			m.ScheduledCrash = a.Kind
+		}
+		return false
+	}}
 }
 
 func (effects) Stop() effect { return effect{begin: stop, lift: powerOn} }
@@ -66,56 +64,40 @@ func stop(in *Injector, a *Active) bool {
 	return stopped
 }
 
-func (effects) Pause() effect { return effect{begin: pause} }
-
-func pause(in *Injector, a *Active) bool {
-	for _, m := range a.Hosts {
-		m.Host.Pause(a.For)
-	}
-	return true
+func (effects) Pause() effect {
+	return onHosts(func(h *world.Host, a *Active) { h.Pause(a.For) }, nil)
 }
 
-func resume(in *Injector, a *Active) {
-	for _, m := range a.Hosts {
-		m.Host.Resume()
-	}
+func (effects) SlowCPU() effect {
+	return onHosts(func(h *world.Host, a *Active) { h.Slow(int(a.Arg)) }, func(h *world.Host) { h.Slow(1) })
 }
 
-func (effects) SlowCPU() effect { return effect{begin: slowDown, lift: speedUp} }
-
-func slowDown(in *Injector, a *Active) bool {
-	for _, m := range a.Hosts {
-		m.Host.Slow(int(a.Arg))
-	}
-	return true
+func (effects) WallJump() effect {
+	return onHosts(func(h *world.Host, a *Active) { h.JumpWall(time.Duration(a.Arg) * time.Millisecond) }, nil)
 }
 
-func speedUp(in *Injector, a *Active) {
-	for _, m := range a.Hosts {
-		m.Host.Slow(1)
-	}
+func (effects) ClockDrift() effect {
+	return onHosts(func(h *world.Host, a *Active) { h.Drift(a.Arg) }, func(h *world.Host) { h.Drift(0) })
 }
 
-func (effects) WallJump() effect { return effect{begin: jumpWall} }
-
-func jumpWall(in *Injector, a *Active) bool {
-	for _, m := range a.Hosts {
-		m.Host.JumpWall(time.Duration(a.Arg) * time.Millisecond)
+// onHosts is the effect of a fault that acts at once on each of its hosts. lift may be nil.
+func onHosts(begin func(h *world.Host, a *Active), lift func(h *world.Host)) effect {
+	e := effect{begin: func(_ *Injector, a *Active) bool {
+		for _, m := range a.Hosts {
+			begin(m.Host, a)
+		}
+		return true
+	}}
+	if lift != nil {
+		e.lift = liftOnHosts(lift)
 	}
-	return true
+	return e
 }
 
-func (effects) ClockDrift() effect { return effect{begin: drift, lift: endDrift} }
-
-func drift(in *Injector, a *Active) bool {
-	for _, m := range a.Hosts {
-		m.Host.Drift(a.Arg)
-	}
-	return true
-}
-
-func endDrift(in *Injector, a *Active) {
-	for _, m := range a.Hosts {
-		m.Host.Drift(0)
+func liftOnHosts(lift func(h *world.Host)) func(*Injector, *Active) {
+	return func(_ *Injector, a *Active) {
+		for _, m := range a.Hosts {
+			lift(m.Host)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/scenario"
+	"chasqui/sim/world"
 )
 
 // Injector begins and lifts the faults of a run.
@@ -109,7 +110,7 @@ func (in *Injector) Begin(f *scenario.Fault) {
 func (in *Injector) BeginLate(f scenario.Fault) {
 	e := effectOf(f.Kind)
 	if f.Kind == scenario.Pause {
-		e.lift = resume
+		e.lift = liftOnHosts((*world.Host).Resume)
 	}
 	in.inject(&f, e, f.On)
 }
@@ -191,10 +192,7 @@ func (in *Injector) CountEffects() {
 			diskProbes[probe] = sort.Kind
 		}
 	}
-	for _, m := range in.cluster.Members {
-		if m.Disk == nil {
-			continue
-		}
+	for _, m := range withDisks(in.cluster.Members) {
 		for _, p := range m.Disk.Probes() {
 			if kind, ok := diskProbes[p.Name]; ok && p.Count > 0 {
 				in.Effective[kind] += int(p.Count)

@@ -125,7 +125,7 @@ func (in *Injector) operate(m *cluster.Member, kind scenario.FaultKind, patience
 		end := in.cluster.HostOperator().Run(in.Operator, append(command, "--wait="+patience.String()), 2*patience)
 		ok, status := cluster.Succeeded(end), ""
 		if ok && kind == scenario.HostRemoved {
-			status = in.cluster.HostOperator().Run(in.Operator, []string{"status", "-o", "json"}, 0).Said
+			status = in.cluster.HostOperator().Status()
 		}
 		// it is not stopped after all, and gets no replicas as long as it is drained
 		if !ok && kind == scenario.HostDrained {

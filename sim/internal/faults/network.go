@@ -8,74 +8,60 @@ import (
 	"chasqui/sim/world"
 )
 
-func (effects) Cut() effect { return effect{begin: cutOff, lift: healCuts, holdsPackets: true} }
+func (effects) Cut() effect { return holding((*Active).eachLink, cut) }
 
-// cutOff cuts the links between the two sides of a fault, in both directions.
-func cutOff(in *Injector, a *Active) bool {
-	a.held = in.World.HeldPackets()
-	a.eachPair(func(one, other *cluster.Member) {
-		in.cutLink(one, other, +1)
-		in.cutLink(other, one, +1)
+func (effects) CutOneWay() effect { return holding((*Active).eachPair, cut) }
+
+func (effects) Ring() effect { return holding((*Active).eachRing, cut) }
+
+func (effects) ZoneOutage() effect {
+	return cutBetween(func(c *cluster.Cluster, a *Active) {
+		a.Hosts = c.OfZone(int(a.Arg))
+		a.Others = c.Others(a.Hosts)
 	})
-	return false
-}
-
-func (effects) CutOneWay() effect {
-	return effect{begin: cutOneWay, lift: healCuts, holdsPackets: true}
-}
-
-func cutOneWay(in *Injector, a *Active) bool {
-	a.held = in.World.HeldPackets()
-	a.eachPair(func(one, other *cluster.Member) { in.cutLink(one, other, +1) })
-	return false
-}
-
-func (effects) ZoneOutage() effect { return effect{begin: cutZone, lift: healCuts, holdsPackets: true} }
-
-func cutZone(in *Injector, a *Active) bool {
-	a.Hosts = in.cluster.OfZone(int(a.Arg))
-	a.Others = in.cluster.Others(a.Hosts)
-	return cutOff(in, a)
 }
 
 func (effects) NoPeer() effect {
-	return effect{begin: cutBalancers, lift: healCuts, holdsPackets: true}
+	return cutBetween(func(c *cluster.Cluster, a *Active) {
+		a.Hosts = c.OfRole(scenario.RoleBalancer)
+		a.Others = a.Hosts
+	})
 }
 
-func cutBalancers(in *Injector, a *Active) bool {
-	a.Hosts = in.cluster.OfRole(scenario.RoleBalancer)
-	a.Others = a.Hosts
-	return cutOff(in, a)
-}
-
-func (effects) Ring() effect { return effect{begin: cutToRing, lift: healCuts, holdsPackets: true} }
-
-func cutToRing(in *Injector, a *Active) bool {
-	a.held = in.World.HeldPackets()
-	a.eachRing(func(one, other *cluster.Member) { in.cutLink(one, other, +1) })
-	return false
-}
-
-// healCuts ends the cuts of a fault. A link that several faults cut passes again when the last has ended.
-func healCuts(in *Injector, a *Active) {
-	if a.Kind == scenario.Ring {
-		a.eachRing(func(one, other *cluster.Member) { in.cutLink(one, other, -1) })
-	} else {
-		a.eachPair(func(one, other *cluster.Member) {
-			in.cutLink(one, other, -1)
-			if a.Kind != scenario.CutOneWay {
-				in.cutLink(other, one, -1)
-			}
-		})
+// cutBetween is the effect of a cut that chooses its own sides.
+func cutBetween(chooseSides func(c *cluster.Cluster, a *Active)) effect {
+	e := effects{}.Cut()
+	begin := e.begin
+	e.begin = func(in *Injector, a *Active) bool {
+		chooseSides(in.cluster, a)
+		return begin(in, a)
 	}
-	in.countHeld(a)
+	return e
+}
+
+// holding is the effect of a fault that holds back packets on the links that each visits. set is called for each link
+// at the beginning with true, and at the end with false.
+func holding(each func(a *Active, visit func(from, to *cluster.Member)),
+	set func(in *Injector, a *Active, from, to *cluster.Member, holds bool)) effect {
+	return effect{
+		holdsPackets: true,
+		begin: func(in *Injector, a *Active) bool {
+			a.held = in.World.HeldPackets()
+			each(a, func(from, to *cluster.Member) { set(in, a, from, to, true) })
+			return false
+		},
+		lift: func(in *Injector, a *Active) {
+			each(a, func(from, to *cluster.Member) { set(in, a, from, to, false) })
+			in.countHeld(a)
+		},
+	}
 }
 
 // Separate cuts the links between two groups of hosts for a workload, and returns the function that heals them.
 func (in *Injector) Separate(on, and []*cluster.Member) (end func()) {
 	a := &Active{Fault: scenario.Fault{Kind: scenario.Cut}, Hosts: on, Others: and, effect: effectOf(scenario.Cut)}
-	cutOff(in, a)
-	return func() { healCuts(in, a) }
+	a.effect.begin(in, a)
+	return func() { a.effect.lift(in, a) }
 }
 
 // IsCut reports whether a fault has cut the link from one host to another.
@@ -93,9 +79,14 @@ func (in *Injector) AnyCut() bool {
 	return false
 }
 
-func (in *Injector) cutLink(from, to *cluster.Member, by int) {
+// cut cuts or heals a link. A link that several faults cut passes again when the last has ended.
+func cut(in *Injector, _ *Active, from, to *cluster.Member, cuts bool) {
 	key := [2]int{from.Index, to.Index}
-	in.cuts[key] += by
+	if cuts {
+		in.cuts[key]++
+	} else {
+		in.cuts[key]--
+	}
 	if in.cuts[key] > 0 {
 		in.World.Cut(from.Host, to.Host)
 	} else {
@@ -119,6 +110,14 @@ func (a *Active) eachPair(f func(one, other *cluster.Member)) {
 			}
 		}
 	}
+}
+
+// eachLink is eachPair in both directions.
+func (a *Active) eachLink(f func(from, to *cluster.Member)) {
+	a.eachPair(func(one, other *cluster.Member) {
+		f(one, other)
+		f(other, one)
+	})
 }
 
 // eachRing calls f, in both directions, for the hosts that are no neighbours.
@@ -204,32 +203,17 @@ func lag(in *Injector, a *Active) bool {
 func endLag(in *Injector, a *Active) { in.setLag(a, 0) }
 
 func (in *Injector) setLag(a *Active, lag time.Duration) {
-	a.eachPair(func(one, other *cluster.Member) {
-		in.World.Lag(one.Host, other.Host, lag)
-		in.World.Lag(other.Host, one.Host, lag)
-	})
+	a.eachLink(func(from, to *cluster.Member) { in.World.Lag(from.Host, to.Host, lag) })
 }
 
-func (effects) SmallOnly() effect {
-	return effect{begin: loseLarge, lift: endLoseLarge, holdsPackets: true}
-}
+func (effects) SmallOnly() effect { return holding((*Active).eachLink, loseLarge) }
 
-func loseLarge(in *Injector, a *Active) bool {
-	a.held = in.World.HeldPackets()
-	in.setLimit(a, int(a.Arg))
-	return false
-}
-
-func endLoseLarge(in *Injector, a *Active) {
-	in.setLimit(a, 0)
-	in.countHeld(a)
-}
-
-func (in *Injector) setLimit(a *Active, largest int) {
-	a.eachPair(func(one, other *cluster.Member) {
-		in.World.Limit(one.Host, other.Host, largest)
-		in.World.Limit(other.Host, one.Host, largest)
-	})
+func loseLarge(in *Injector, a *Active, from, to *cluster.Member, loses bool) {
+	largest := 0
+	if loses {
+		largest = int(a.Arg)
+	}
+	in.World.Limit(from.Host, to.Host, largest)
 }
 
 func (effects) ClosedPort() effect { return firewall((*world.World).DropIncoming) }
@@ -238,32 +222,17 @@ func (effects) NoNewConnections() effect { return firewall((*world.World).DropNe
 
 // firewall is the effect of a rule that drops packets from the other side to the hosts of a fault.
 func firewall(drop func(w *world.World, from, to *world.Host, drops bool)) effect {
-	set := func(in *Injector, a *Active, drops bool) {
-		a.eachPair(func(one, other *cluster.Member) { drop(in.World, other.Host, one.Host, drops) })
-	}
-	return effect{
-		holdsPackets: true,
-		begin: func(in *Injector, a *Active) bool {
-			a.held = in.World.HeldPackets()
-			set(in, a, true)
-			return false
-		},
-		lift: func(in *Injector, a *Active) {
-			set(in, a, false)
-			in.countHeld(a)
-		},
-	}
+	return holding((*Active).eachPair, func(in *Injector, _ *Active, one, other *cluster.Member, drops bool) {
+		drop(in.World, other.Host, one.Host, drops)
+	})
 }
 
-func (effects) Clog() effect { return effect{begin: clog, lift: unclog, holdsPackets: true} }
+func (effects) Clog() effect { return holding((*Active).eachPair, clog) }
 
-func clog(in *Injector, a *Active) bool {
-	a.held = in.World.HeldPackets()
-	a.eachPair(func(one, other *cluster.Member) { in.World.Clog(one.Host, other.Host) })
-	return false
-}
-
-func unclog(in *Injector, a *Active) {
-	a.eachPair(func(one, other *cluster.Member) { in.World.Unclog(one.Host, other.Host) })
-	in.countHeld(a)
+func clog(in *Injector, _ *Active, from, to *cluster.Member, clogs bool) {
+	if clogs {
+		in.World.Clog(from.Host, to.Host)
+	} else {
+		in.World.Unclog(from.Host, to.Host)
+	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/scenario"
-	"chasqui/sim/world"
 )
 
 // adviceWait is how long the operator waits for a removal before reading what the command says.
@@ -35,31 +34,21 @@ func replaceMetadata(in *Injector, a *Active) bool {
 				in.Operator.Sleep(cluster.RetryPause)
 			}
 		}
-		lose := func(m *cluster.Member) {
-			in.World.After(0, func() {
-				m.Presence, m.Removing = cluster.Removed, true
-				m.Host.Crash(world.CrashPower)
-			})
-		}
 		invite := func() *cluster.Member {
 			joins := next[0]
 			next = next[1:]
-			said := until(cluster.InviteLine(joins.Spec)...)
-			in.World.After(0, func() {
-				joins.Token, joins.Presence = cluster.TokenIn(said), cluster.Present
-				in.cluster.BootAfter(joins, 0)
-			})
+			in.join(joins, until(cluster.InviteLine(joins.Spec)...))
 			return joins
 		}
 		for i, lost := range a.Hosts {
 			until("host", "may-stop", lost.Spec.Name)
-			lose(lost)
+			in.lose(lost)
 			joins, gone := invite(), []*cluster.Member{lost}
 			if i == 0 && a.Arg > 0 {
 				dies := joins
 				in.Operator.Go("death of a replacement", func() {
 					in.Operator.Sleep(time.Duration(a.Arg) * time.Millisecond)
-					lose(dies)
+					in.lose(dies)
 				})
 				// With an odd Arg, the replacement dies before the operator comes to the removal.
 				remove := []string{"host", "remove", lost.Spec.Name, fmt.Sprintf("--wait=%dms", a.Arg)}

@@ -118,7 +118,7 @@ func (l *Liveness) checkMoves() error {
 	if operator == nil || l.Cluster.OperatorBusy {
 		return nil
 	}
-	said := operator.Run(l.Operator, []string{"status", "-o", "json"}, 0).Said
+	said := operator.Status()
 	status, ok := cluster.ReadPlacement(said)
 	if !ok {
 		return fmt.Errorf("the status has no slots: %.300s", said)
