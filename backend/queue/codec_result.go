@@ -58,7 +58,7 @@ func (res *Result) EncodeIn(w *msgpack.Writer) []byte {
 		w.ArrayLen(len(res.Tasks))
 		for i := range res.Tasks {
 			w.ArrayLen(taskValues)
-			res.Tasks[i].encode(w)
+			w.Value(&res.Tasks[i])
 		}
 	}
 	if follows(withKeys) {
@@ -82,28 +82,16 @@ func (res *Result) EncodeIn(w *msgpack.Writer) []byte {
 // taskValues is how many values a task has.
 const taskValues = 9
 
-// encode writes the exported fields of a task, without an array around them.
-func (t *TaskState) encode(w *msgpack.Writer) {
-	w.Bytes(t.ID[:])
-	w.Uint64(uint64(t.Status))
-	w.String(t.Target.Account)
-	w.String(t.Target.Name)
-	w.Uint64(uint64(t.RateMilli))
-	w.Int64(t.StartedMs)
-	w.Uint64(t.ToMove)
-	w.Uint64(t.Moved)
-	w.String(t.Failure)
-}
-
-func (t *TaskState) decode(r *msgpack.Reader) {
-	r.BytesInto(t.ID[:])
-	t.Status = TaskStatus(r.UintMax(uint64(TaskFailed)))
-	t.Target = Target{Account: r.String(NameBytesMax), Name: r.String(NameBytesMax)}
-	t.RateMilli = r.Uint32()
-	t.StartedMs = r.Int64()
-	t.ToMove = r.Uint64()
-	t.Moved = r.Uint64()
-	t.Failure = r.String(NameBytesMax)
+// Fields implements msgpack.Record. It has the exported fields of a task, without an array around them.
+func (t *TaskState) Fields(f *msgpack.Fields) {
+	f.Fixed(t.ID[:])
+	f.Number(&t.Status, uint64(TaskFailed))
+	t.Target.fields(f)
+	f.Uint32(&t.RateMilli)
+	f.Int64(&t.StartedMs)
+	f.Uint64(&t.ToMove)
+	f.Uint64(&t.Moved)
+	f.String(&t.Failure, NameBytesMax)
 }
 
 func encodeSent(w *msgpack.Writer, sent []Sent) {
@@ -222,7 +210,7 @@ func (res *Result) decodeOptional(r *msgpack.Reader, form recordForm) {
 		res.Tasks = make([]TaskState, r.ArrayLen(TasksMax))
 		for i := range res.Tasks {
 			r.ArrayExactly(taskValues)
-			res.Tasks[i].decode(r)
+			r.Value(&res.Tasks[i])
 		}
 	}
 	if follows(withKeys) {

@@ -211,7 +211,7 @@ func (rs *restorer) readSchedule(r *msgpack.Reader) {
 		return
 	}
 	p := rs.partition
-	hasMessage := p != nil && p.messages.Has(message{seq: s.seq})
+	hasMessage := p.messages.Has(message{seq: s.seq})
 	outOfOrder := hasMessage && len(p.schedules) > 0 && p.schedules[len(p.schedules)-1].seq >= s.seq
 	if !hasMessage || outOfOrder {
 		r.Fail("a schedule of message %d, which is not there or has one", s.seq)

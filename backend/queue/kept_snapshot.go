@@ -26,8 +26,8 @@ func (rs *restorer) readKept(r *msgpack.Reader) {
 	k.closedEnd = r.Int64()
 	k.horizonMs = r.Int64()
 	k.erasedUntilMs = r.Int64()
-	if rs.partition == nil || rs.partition.kept != nil || k.closedEnd < 1 || k.closedEnd >= keptPositionBit {
-		r.Fail("kept messages without a partition, twice, or up to offset %d", k.closedEnd)
+	if rs.partition.kept != nil || k.closedEnd < 1 || k.closedEnd >= keptPositionBit {
+		r.Fail("kept messages twice, or up to offset %d", k.closedEnd)
 		return
 	}
 	rs.partition.kept = k

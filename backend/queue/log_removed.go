@@ -100,7 +100,7 @@ func (rs *restorer) readRemovedOffsets(r *msgpack.Reader) {
 	r.BytesInto(block.bits[:])
 	switch p := rs.partition; {
 	case r.Err() != nil:
-	case p == nil || p.log == nil:
+	case p.log == nil:
 		r.Fail("removed offsets without a reader")
 	case block.first < 0 || block.first%blockOffsets != 0 || p.removedInLog.from(block.first) != nil:
 		r.Fail("removed offsets from %d on are out of order", block.first)

@@ -112,7 +112,7 @@ func (rs *restorer) readLogReader(r *msgpack.Reader) {
 	}
 	switch {
 	case r.Err() != nil:
-	case rs.partition == nil || rs.partition.log == nil:
+	case rs.partition.log == nil:
 		r.Fail("an offset in a log without a reader")
 	default:
 		reader.log = rs.partition.log

@@ -494,7 +494,7 @@ func (p *partitionState) writeTasks(out *chunkWriter) {
 			values++
 		}
 		out.encode(recordTask, values, func(w *msgpack.Writer) {
-			task.encode(w)
+			w.Value(task)
 			w.Int64(task.creditMilli)
 			w.Int64(task.stepMs)
 			if task.policy != nil {

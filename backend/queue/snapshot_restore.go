@@ -85,6 +85,15 @@ type restorer struct {
 	arrivingList *segmentList
 }
 
+// recordsOfPartition are the kinds of records that always belong to the current partition. The functions that read them
+// can rely on restorer.partition.
+var recordsOfPartition = []uint64{
+	recordMessage, recordHeader, recordDedup, recordAttempt, recordFetched, recordMove, recordArrival, recordTask,
+	recordLoad, recordPayer, recordSegmentList, recordHorizon, recordPastSettings, recordDelayedSegments,
+	recordLogReader, recordRemovedOffsets, recordRateClock, recordExpiryStats, recordOutcomes, recordSchedule,
+	recordGap, recordReservation, recordKept,
+}
+
 // readRecordStart reads the kind of a record, and how many values follow it.
 func readRecordStart(r *msgpack.Reader) (kind uint64, values int) {
 	values = r.ArrayLen(recordValuesMax) - 1
@@ -97,6 +106,10 @@ func (rs *restorer) readRecord(data []byte) error {
 	kind, values := readRecordStart(&r)
 	if !rs.hasTime && kind != recordTime {
 		r.Fail("the first record is of kind %d, want %d", kind, recordTime)
+	}
+	if rs.partition == nil && slices.Contains(recordsOfPartition, kind) {
+		r.Fail("record of kind %d without a partition", kind)
+		return r.Err()
 	}
 	// expect fails unless the record has want values, or one of the alternatives.
 	expect := func(want int, alternatives ...int) {
@@ -203,44 +216,24 @@ func (rs *restorer) readRecord(data []byte) error {
 		rs.readArriving(&r)
 	case recordRateClock:
 		expect(1)
-		if rs.partition == nil {
-			r.Fail("deliveries without a partition")
-			break
-		}
 		rs.partition.rateClockUs = r.Int64()
 	case recordExpiryStats:
 		expect(2)
-		rs.readExpiryStats(&r)
+		rs.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
 	case recordOutcomes:
 		expect(1)
-		if rs.partition == nil {
-			r.Fail("outcomes without a partition")
-			break
-		}
 		r.Value(&rs.partition.outcomes)
 	case recordSchedule:
 		expect(3)
 		rs.readSchedule(&r)
 	case recordDelayedSegments:
 		expect(0)
-		if rs.partition == nil {
-			r.Fail("delayed segments without a partition")
-			break
-		}
 		rs.inDelayedSegments = true
 	case recordGap:
 		expect(2)
-		if rs.partition == nil {
-			r.Fail("a gap without a partition")
-			break
-		}
 		rs.partition.gap = readGap(&r)
 	case recordReservation:
 		expect(reservationValues)
-		if rs.partition == nil {
-			r.Fail("a reservation without a partition")
-			break
-		}
 		rs.partition.reservation = readReservation(&r)
 	case recordKept:
 		expect(3)
@@ -278,14 +271,6 @@ func (rs *restorer) readFloor(r *msgpack.Reader, values int) {
 		return
 	}
 	rs.state.versionFloors[shard] = floor
-}
-
-func (rs *restorer) readExpiryStats(r *msgpack.Reader) {
-	if rs.partition == nil {
-		r.Fail("unread messages without a partition")
-		return
-	}
-	rs.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
 }
 
 func (rs *restorer) readSession(r *msgpack.Reader) {
@@ -381,10 +366,6 @@ func (rs *restorer) readPartition(r *msgpack.Reader, values int) {
 
 func (rs *restorer) readMessage(r *msgpack.Reader, kind uint64, values int) {
 	p := rs.partition
-	if p == nil {
-		r.Fail("message without a partition")
-		return
-	}
 	m := p.decodeMessage(r, kind, values)
 	switch {
 	case r.Err() != nil:
@@ -404,8 +385,6 @@ func (rs *restorer) readDedup(r *msgpack.Reader, values int) {
 	}
 	switch {
 	case r.Err() != nil:
-	case rs.partition == nil:
-		r.Fail("deduplication ID without a partition")
 	case rs.partition.dedup.has(&entry):
 		r.Fail("deduplication ID %q or its seq %d comes twice", entry.key.id, entry.seq)
 	default:
@@ -417,8 +396,6 @@ func (rs *restorer) readAttempt(r *msgpack.Reader) {
 	a := attempt{id: r.String(NameBytesMax), receivedMs: r.Int64(), visibleAtMs: r.Int64(), delivered: decodeHandles(r)}
 	switch {
 	case r.Err() != nil:
-	case rs.partition == nil:
-		r.Fail("attempt without a partition")
 	case rs.partition.attempts.has(a.id):
 		r.Fail("attempt %q comes twice", a.id)
 	default:
@@ -442,11 +419,6 @@ func (rs *restorer) readMove(r *msgpack.Reader, values int) {
 		return
 	}
 	p := rs.partition
-	if p == nil {
-		r.Fail("move %d without a partition", number)
-		return
-	}
-
 	var previous uint64
 	if latest, ok := p.moves.Max(); ok {
 		previous = latest.number
@@ -468,11 +440,7 @@ func (rs *restorer) readMove(r *msgpack.Reader, values int) {
 func (rs *restorer) readArrival(r *msgpack.Reader) {
 	id := decodePartitionID(r)
 	a := arrival{number: r.Uint64(), atMs: r.Int64()}
-	switch {
-	case r.Err() != nil:
-	case rs.partition == nil:
-		r.Fail("arrival without a partition")
-	default:
+	if r.Err() == nil {
 		rs.partition.setLastMove(id, a)
 	}
 }
@@ -480,7 +448,7 @@ func (rs *restorer) readArrival(r *msgpack.Reader) {
 // readTask reads a move task. The newest comes first, and only that one can be running.
 func (rs *restorer) readTask(r *msgpack.Reader, values int) {
 	var t TaskState
-	t.decode(r)
+	r.Value(&t)
 	t.creditMilli = r.Int64()
 	t.stepMs = r.Int64()
 	if values > taskRecordValues {
@@ -490,8 +458,6 @@ func (rs *restorer) readTask(r *msgpack.Reader, values int) {
 	p := rs.partition
 	switch {
 	case r.Err() != nil:
-	case p == nil:
-		r.Fail("task without a partition")
 	case len(p.tasks) == TasksMax || (len(p.tasks) > 0 && t.Status == TaskRunningStatus):
 		r.Fail("task %x comes after %d others", t.ID, len(p.tasks))
 	default:
@@ -517,8 +483,6 @@ func (rs *restorer) readPayer(r *msgpack.Reader) {
 	r.Value(&payer.thisHour)
 	switch {
 	case r.Err() != nil:
-	case rs.partition == nil:
-		r.Fail("payer without a partition")
 	// A partition has up to payersMax accounts and rolesMax IAM roles, and two more payers: OtherPayers and the queue's
 	// own account. The new payer is not in the list yet, so the list may have at most payersMax+rolesMax+1.
 	case len(rs.partition.payers) > payersMax+rolesMax+1:
@@ -538,8 +502,6 @@ func (rs *restorer) readLoad(r *msgpack.Reader) {
 	p := rs.partition
 	switch {
 	case r.Err() != nil:
-	case p == nil:
-		r.Fail("load without a partition")
 	case group == "": // the total of all messages
 		p.fairness.processingTime = meter{atMs: p.clockMs, currentMs: currentMs, previousMs: previousMs}
 	default:

@@ -84,7 +84,7 @@ func (seg *segment) consistent(hasRecords bool) bool {
 func (rs *restorer) readSegmentList(r *msgpack.Reader) {
 	maxMessages := int(r.UintMax(SegmentMessagesMax))
 	horizonMs := r.Int64()
-	if rs.partition == nil || rs.partition.spilledMain == nil {
+	if rs.partition.spilledMain == nil {
 		r.Fail("a segment list without segments")
 		return
 	}
@@ -96,7 +96,7 @@ func (rs *restorer) readSegmentList(r *msgpack.Reader) {
 func (rs *restorer) readHorizon(r *msgpack.Reader) {
 	ofTenants := r.Bool() // otherwise it is that of the delayed segments
 	horizonMs := r.Int64()
-	if rs.partition == nil || !rs.partition.restoreHorizon(ofTenants, horizonMs) {
+	if !rs.partition.restoreHorizon(ofTenants, horizonMs) {
 		r.Fail("a horizon without segments")
 	}
 }

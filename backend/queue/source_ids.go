@@ -193,8 +193,6 @@ func (rs *restorer) readFetched(r *msgpack.Reader) {
 	entry.withoutCopyID = r.Bool()
 	switch {
 	case r.Err() != nil:
-	case rs.partition == nil:
-		r.Fail("fetched message without a partition")
 	case rs.partition.sourceIDs.has(entry.id):
 		r.Fail("fetched message %x comes twice", entry.id)
 	default:

@@ -142,9 +142,9 @@ func (rs *restorer) readPastSettings(r *msgpack.Reader) {
 	ofTenants := r.Bool()
 	p := rs.partition
 	switch {
-	case p != nil && ofTenants && p.spilledTenants != nil:
+	case ofTenants && p.spilledTenants != nil:
 		r.Value(&p.spilledTenants.pastSettings)
-	case p != nil && !ofTenants && p.spilledMain != nil:
+	case !ofTenants && p.spilledMain != nil:
 		r.Value(&p.spilledMain.pastSettings)
 	default:
 		r.Fail("past settings without segments")

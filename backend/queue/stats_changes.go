@@ -32,8 +32,7 @@ func (c *Change) isZero() bool { return *c == Change{Partition: c.Partition} }
 
 // Fields writes or reads the change.
 func (c *Change) Fields(f *msgpack.Fields) {
-	f.Uint64(&c.Partition.Queue)
-	f.Number(&c.Partition.Partition, 1<<16-1)
+	c.Partition.fields(f)
 	f.Uint64(&c.Sent)
 	f.Uint64(&c.Received)
 	f.Uint64(&c.Deleted)
