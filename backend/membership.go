@@ -17,32 +17,10 @@ import (
 // remaining bytes). The response is empty.
 const MethodMembership rpc.Method = 71
 
-// MemberAction is what the leader of a slot is asked to do.
-type MemberAction uint8
-
-// The actions. The methods of replication.Replica have the details.
-const (
-	// AddLearner adds a member as a non-voter.
-	AddLearner MemberAction = iota + 1
-	// Promote makes a non-voter a voter.
-	Promote
-	// Remove removes a member.
-	Remove
-	// HandOver transfers the leadership.
-	HandOver
-	// ForceSingleMember makes a replica the only member, after the permanent loss of the quorum. Its host need not be the
-	// leader.
-	ForceSingleMember
-	// ForceMembers is like ForceSingleMember, but keeps the voters that the topology still lists.
-	ForceMembers
-	// PromoteAll promotes both non-voters together, when a slot grows from one replica to three.
-	PromoteAll
-)
-
 // Membership asks for a change of a slot's members.
 type Membership struct {
 	Slot   uint16
-	Action MemberAction
+	Action replicas.Action
 	// Member is the member that the action applies to. If it is empty, HandOver chooses the most up-to-date voter.
 	Member replicas.MemberName
 	// Index is the log index of the configuration that the caller has seen. The request is rejected if the configuration
@@ -67,10 +45,10 @@ func DecodeMembership(b []byte) (Membership, error) {
 		return Membership{}, errMessage
 	}
 	m := Membership{
-		Slot: binary.LittleEndian.Uint16(b), Action: MemberAction(b[2]), Index: binary.LittleEndian.Uint64(b[3:]),
+		Slot: binary.LittleEndian.Uint16(b), Action: replicas.Action(b[2]), Index: binary.LittleEndian.Uint64(b[3:]),
 		Member: replicas.MemberName(b[membershipBytes:]),
 	}
-	if m.Action < AddLearner || m.Action > PromoteAll {
+	if m.Action < replicas.AddLearner || m.Action > replicas.PromoteAll {
 		return Membership{}, fmt.Errorf("unknown change of members %d", m.Action)
 	}
 	return m, nil

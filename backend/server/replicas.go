@@ -392,27 +392,27 @@ func (s *Server) membership(call *rpc.Call) {
 	}
 	replica := slot.Replica()
 	switch m.Action {
-	case backend.AddLearner:
+	case replicas.AddLearner:
 		err = replica.AddLearner(call.Context(), m.Member, m.Index)
-	case backend.Promote:
+	case replicas.Promote:
 		err = replica.Promote(call.Context(), m.Member, m.Index)
-	case backend.PromoteAll:
+	case replicas.PromoteAll:
 		if !s.leaderlessCopied() {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable,
 				Message: "the new hosts do not have all messages of the leaderless queues yet"})
 			return
 		}
 		err = replica.PromoteAll(call.Context(), m.Index)
-	case backend.Remove:
+	case replicas.Remove:
 		if member := s.leaderlessMembers()[m.Slot]; member != nil && !member.MayLeave(m.Member.HostID()) {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable,
 				Message: "the other hosts do not have all messages of the slot's leaderless queues yet"})
 			return
 		}
 		err = replica.Remove(call.Context(), m.Member, m.Index)
-	case backend.HandOver:
+	case replicas.HandOver:
 		err = replica.HandOver(call.Context(), m.Member)
-	case backend.ForceSingleMember, backend.ForceMembers: // after the permanent loss of the quorum; needs no leader
+	case replicas.ForceSingleMember, replicas.ForceMembers: // after the permanent loss of the quorum; needs no leader
 		err = s.forceMembers(call.Context(), replica, m)
 	}
 	if err != nil {
@@ -425,7 +425,7 @@ func (s *Server) membership(call *rpc.Call) {
 // forceMembers executes the actions ForceSingleMember and ForceMembers.
 func (s *Server) forceMembers(ctx context.Context, replica *replication.Replica, m backend.Membership) error {
 	var kept []replicas.MemberName // stays empty for ForceSingleMember
-	if m.Action == backend.ForceMembers {
+	if m.Action == replicas.ForceMembers {
 		for _, r := range (*s.placed.Load())[m.Slot] {
 			kept = append(kept, r.Name)
 		}

@@ -169,7 +169,7 @@ func TestTheLeaderOfASlotChangesItsMembers(t *testing.T) {
 	w.configure(1, false) // so there is a leader
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	ask := func(slot uint16, action backend.MemberAction, member replicas.MemberName, index uint64) rpc.Code {
+	ask := func(slot uint16, action replicas.Action, member replicas.MemberName, index uint64) rpc.Code {
 		err := backend.ChangeMembers(ctx, w.rpc, w.address, backend.Membership{Slot: slot, Action: action, Member: member,
 			Index: index})
 		if err == nil {
@@ -181,13 +181,13 @@ func TestTheLeaderOfASlotChangesItsMembers(t *testing.T) {
 	}
 	const added = replicas.MemberName("backend-2#65536")
 	first := w.server.Status()[0].Configuration.Index
-	require.Zero(t, ask(slot0, backend.AddLearner, added, first))
+	require.Zero(t, ask(slot0, replicas.AddLearner, added, first))
 	require.Equal(t, []replicas.MemberName{added}, w.server.Status()[0].Configuration.Learners)
-	require.Equal(t, rpc.CodeConflict, ask(slot0, backend.Remove, added, first), "another configuration was meant")
-	require.Equal(t, rpc.CodeConflict, ask(slot0, backend.HandOver, added, 0), "a learner cannot lead")
-	require.Zero(t, ask(slot0, backend.Remove, added, 0))
-	require.Equal(t, rpc.CodeConflict, ask(slot0, backend.Promote, added, 0))
-	require.Equal(t, rpc.CodeNotLeader, ask(slot0+1, backend.Remove, added, 0))
+	require.Equal(t, rpc.CodeConflict, ask(slot0, replicas.Remove, added, first), "another configuration was meant")
+	require.Equal(t, rpc.CodeConflict, ask(slot0, replicas.HandOver, added, 0), "a learner cannot lead")
+	require.Zero(t, ask(slot0, replicas.Remove, added, 0))
+	require.Equal(t, rpc.CodeConflict, ask(slot0, replicas.Promote, added, 0))
+	require.Equal(t, rpc.CodeNotLeader, ask(slot0+1, replicas.Remove, added, 0))
 	require.Equal(t, rpc.CodeBadRequest, ask(slot0, 9, added, 0))
 }
 

@@ -231,8 +231,8 @@ func (s *Slot) forceStep(survivor *replicas.Status) Step {
 	name := replicas.NameOf(survivor.HostID, survivor.Number)
 	if len(s.Replicas) > 1 {
 		text := fmt.Sprintf("slot %d continues with the %d remaining replicas", s.Number, len(s.Replicas))
-		return s.actionStep(survivor, ForceMembers, name, text)
+		return s.actionStep(survivor, replicas.ForceMembers, name, text)
 	}
 	text := fmt.Sprintf("slot %d continues with only the replica on %s", s.Number, survivor.HostID)
-	return s.actionStep(survivor, ForceSingleMember, name, text)
+	return s.actionStep(survivor, replicas.ForceSingleMember, name, text)
 }

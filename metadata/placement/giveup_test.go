@@ -135,7 +135,7 @@ func TestTheReplicaThatIsLeftGoesOnAlone(t *testing.T) {
 		Voters: []replicas.MemberName{"h0", "h1", "h2"}}}
 	s.Reports = []replicas.Status{left}
 	step := c.Next(s, nil)
-	require.Equal(t, Step{Action: ForceSingleMember, Leader: "h2", Member: "h2", Index: 7,
+	require.Equal(t, Step{Action: replicas.ForceSingleMember, Leader: "h2", Member: "h2", Index: 7,
 		Text: "slot 0 continues with only the replica on h2"}, step)
 
 	s.Reports[0].Leader = "h1"
@@ -181,7 +181,7 @@ func TestAllSurvivorsAreKept(t *testing.T) {
 
 	s.Replicas = s.Replicas[2:]
 	step := c.Next(s, nil)
-	require.Equal(t, ForceMembers, step.Action)
+	require.Equal(t, replicas.ForceMembers, step.Action)
 	require.Equal(t, "h3", step.Leader)
 	s.Reports[1].Configuration.Voters = []replicas.MemberName{"h2", "h3"}
 	require.Zero(t, c.Next(s, nil).Action, "h2 learns it from h3")

@@ -34,7 +34,7 @@ func (c *Cell) LeadershipTransfers() (steps []Step) {
 		if to := c.successor(leader); to != "" {
 			text := fmt.Sprintf("%s takes over as leader of slot %d, because %s is %s",
 				to.HostID(), s.Number, h.ID, h.Admin.State)
-			steps = append(steps, s.actionStep(leader, HandOver, to, text))
+			steps = append(steps, s.actionStep(leader, replicas.HandOver, to, text))
 		}
 	}
 	if len(steps) > 0 || !allHaveLeaders || !c.MayBalanceLeaders {
@@ -64,7 +64,7 @@ func (c *Cell) balanceDirectly(slotsLed map[string]int) (best []Step) {
 				bestDifference = difference
 				text := fmt.Sprintf("%s takes over as leader of slot %d, because %s leads more slots",
 					name.HostID(), s.Number, leader.HostID)
-				best = []Step{s.actionStep(leader, HandOver, name, text)}
+				best = []Step{s.actionStep(leader, replicas.HandOver, name, text)}
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (c *Cell) balanceAlongChain(slotsLed map[string]int) []Step {
 				switch {
 				case difference > 0 && onChain[from]: // the end of a chain, like B to C
 					text := fmt.Sprintf("%s takes over as leader of slot %d, so that %s can relieve another host", to, s.Number, from)
-					return []Step{s.actionStep(leader, HandOver, name, text)}
+					return []Step{s.actionStep(leader, replicas.HandOver, name, text)}
 				case difference > 0: // the start of a chain, like A to B
 					extended[to] = true
 				case difference == 0 && onChain[from]: // the middle of a longer chain

@@ -33,7 +33,7 @@ const newcomerCount = 2
 func (c *Cell) GrowCatalog(invited map[string]string, reports []replicas.Status) Step {
 	const prefix = "the cluster is growing to three machines: "
 	members := &c.SingleMachine.Configuration // the catalog's Raft configuration
-	step := func(action Action, name replicas.MemberName, text string) Step {
+	step := func(action replicas.Action, name replicas.MemberName, text string) Step {
 		return Step{Action: action, Member: name, Index: members.Index, Text: prefix + text}
 	}
 	wait := func(text string) Step { return Step{Index: members.Index, Text: prefix + text} }
@@ -43,7 +43,7 @@ func (c *Cell) GrowCatalog(invited map[string]string, reports []replicas.Status)
 		_, isInvited := invited[name.HostID()]
 		replacesLearner := func(r replicas.Status) bool { return r.HostID == name.HostID() && r.Number != name.Number() }
 		if !isInvited || slices.ContainsFunc(reports, replacesLearner) {
-			return step(Remove, name, "the catalog replica on "+name.HostID()+" is lost")
+			return step(replicas.Remove, name, "the catalog replica on "+name.HostID()+" is lost")
 		}
 	}
 
@@ -54,7 +54,7 @@ func (c *Cell) GrowCatalog(invited map[string]string, reports []replicas.Status)
 		_, isInvited := invited[r.HostID]
 		isNewcomer := isInvited && r.Number != 0
 		if isNewcomer && !members.Has(name) && len(members.Learners) < newcomerCount {
-			return step(AddLearner, name, r.HostID+" starts copying the catalog")
+			return step(replicas.AddLearner, name, r.HostID+" starts copying the catalog")
 		}
 	}
 
@@ -69,7 +69,7 @@ func (c *Cell) GrowCatalog(invited map[string]string, reports []replicas.Status)
 	case len(c.Slots) == 0 || slices.ContainsFunc(c.Slots, hasOneReplica): // the slots come first (step 3)
 		return wait("the new machines are promoted to voters in the slots")
 	}
-	return step(PromoteAll, "", "the new machines are promoted to voters in the catalog")
+	return step(replicas.PromoteAll, "", "the new machines are promoted to voters in the catalog")
 }
 
 // isSingleMachineSlot reports whether a slot still has only its replica on a single machine. Plan makes no moves for
@@ -114,7 +114,7 @@ func (c *Cell) continueGrowthToThree(s *Slot, leader *replicas.Status) Step {
 		}
 		text := fmt.Sprintf("%s stops growing, because the replica on %s is lost or being removed", s.name(), r.HostID)
 		if len(members.Learners) > 0 {
-			return s.actionStep(leader, Remove, members.Learners[0], text)
+			return s.actionStep(leader, replicas.Remove, members.Learners[0], text)
 		}
 		return s.endChangeStep(members, text)
 	}
@@ -122,7 +122,7 @@ func (c *Cell) continueGrowthToThree(s *Slot, leader *replicas.Status) Step {
 	// Add a new replica as a learner, once its host has created it and reports its status.
 	for _, r := range unpromoted {
 		if !members.Has(nameOf(r)) && s.statusOf(r) != nil && c.mayStartCopying(s) {
-			return s.actionStep(leader, AddLearner, nameOf(r), fmt.Sprintf("%s starts copying %s", r.HostID, s.name()))
+			return s.actionStep(leader, replicas.AddLearner, nameOf(r), r.HostID+" starts copying "+s.name())
 		}
 	}
 
@@ -131,14 +131,14 @@ func (c *Cell) continueGrowthToThree(s *Slot, leader *replicas.Status) Step {
 	// only help. So promote the last learner without further checks.
 	if len(unpromoted) == 1 {
 		last := unpromoted[0]
-		return s.actionStep(leader, Promote, nameOf(last),
+		return s.actionStep(leader, replicas.Promote, nameOf(last),
 			fmt.Sprintf("%s is promoted to voter in %s", last.HostID, s.name()))
 	}
 	if c.growthBlocker() != "" {
 		return Step{}
 	}
 	text := fmt.Sprintf("%s gives votes to %s and %s", s.name(), s.Add.HostID, s.SecondAdd.HostID)
-	return s.actionStep(leader, PromoteAll, "", text)
+	return s.actionStep(leader, replicas.PromoteAll, "", text)
 }
 
 // mayStartCopying reports whether the newcomers may start to copy s. They copy the slots in the order of their numbers,

@@ -59,14 +59,14 @@ func TestNewcomersVoteInTheCatalogLast(t *testing.T) {
 	for i := range c.Slots {
 		s := &c.Slots[i]
 		require.Zero(t, growCatalog(c).Action)
-		require.Equal(t, PromoteAll, c.Next(s, nil).Action)
+		require.Equal(t, replicas.PromoteAll, c.Next(s, nil).Action)
 		members := &s.Reports[0].Configuration
 		members.Voters, members.Learners = append(members.Voters, "b#1"), members.Learners[1:]
 		s.CaughtUpFor = 0
-		require.Equal(t, Promote, c.Next(s, nil).Action, "two voters wait for nothing")
+		require.Equal(t, replicas.Promote, c.Next(s, nil).Action, "two voters wait for nothing")
 		members.Voters, members.Learners = append(members.Voters, "c#2"), nil
 		s.Slot = catalog.Slot{Replicas: c.Next(s, nil).Command.Change.Replicas}
 		require.Len(t, s.Replicas, 3)
 	}
-	require.Equal(t, PromoteAll, growCatalog(c).Action)
+	require.Equal(t, replicas.PromoteAll, growCatalog(c).Action)
 }

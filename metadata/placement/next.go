@@ -20,36 +20,13 @@ import (
 //  4. The leader removes the old replica.
 //  5. The catalog records the new members. That ends the change.
 
-// Action is a membership change or leadership transfer that the manager requests from a slot's leader.
-type Action uint8
-
-// The actions. Their numbers are part of the RPC format.
-const (
-	// NoAction is the Action of a step that only waits, or that has a command for the catalog.
-	NoAction Action = iota
-	// AddLearner adds Step.Member as a non-voter.
-	AddLearner
-	// Promote makes the learner Step.Member a voter.
-	Promote
-	// Remove removes Step.Member from the group.
-	Remove
-	// HandOver transfers the leadership to Step.Member.
-	HandOver
-	// ForceSingleMember makes Step.Member the only member of a group that has permanently lost its quorum (giveup.go).
-	ForceSingleMember
-	// ForceMembers is ForceSingleMember for a group with several survivors, all of which stay members.
-	ForceMembers
-	// PromoteAll makes all learners voters (newcomers.go).
-	PromoteAll
-)
-
 // Step is what to do next for a slot. At most one of Command and Action is set. If neither is, the slot needs no
 // change, or must wait.
 type Step struct {
 	// Command must be proposed to the catalog.
 	Command *catalog.Command
 	// Action must be requested from the slot's leader. Slot, Leader, Member and Index are its arguments.
-	Action Action
+	Action replicas.Action
 	Slot   uint16
 	Leader string // the ID of the host that must execute the action
 	Member replicas.MemberName
@@ -152,7 +129,7 @@ func (c *Cell) continueChange(s *Slot, leader *replicas.Status) Step {
 		// No action is needed: the response to its next heartbeat tells the host to create the replica.
 		return Step{Text: s.changeText(s.Add.HostID + " is creating a replica")}
 	case !members.Has(add):
-		return s.actionStep(leader, AddLearner, add, s.changeText(s.Add.HostID+" starts copying"))
+		return s.actionStep(leader, replicas.AddLearner, add, s.changeText(s.Add.HostID+" starts copying"))
 	case !isPromoted:
 		if blocker := c.promotionBlocker(s, leader); blocker != "" {
 			return Step{Text: s.changeText(blocker)}
@@ -160,7 +137,7 @@ func (c *Cell) continueChange(s *Slot, leader *replicas.Status) Step {
 		if unreachable := c.UnreachableVoters(s); len(unreachable) > 0 {
 			return c.removeUnreachableVoter(s, leader, unreachable)
 		}
-		return s.actionStep(leader, Promote, add, s.changeText(s.Add.HostID+" is promoted to voter"))
+		return s.actionStep(leader, replicas.Promote, add, s.changeText(s.Add.HostID+" is promoted to voter"))
 
 	// The new replica votes, and the old one is still a member.
 	case s.mustKeepOldReplica(members):
@@ -321,16 +298,17 @@ func (c *Cell) abandonStep(s *Slot, leader *replicas.Status, reason string) Step
 // transfers its leadership. That takes milliseconds, whereas an election would take a second.
 func (c *Cell) removalStep(s *Slot, leader *replicas.Status, name replicas.MemberName, text string) Step {
 	if name != leaderName(leader) {
-		return s.actionStep(leader, Remove, name, text)
+		return s.actionStep(leader, replicas.Remove, name, text)
 	}
 	if to := c.successor(leader); to != "" {
-		return s.actionStep(leader, HandOver, to, text)
+		return s.actionStep(leader, replicas.HandOver, to, text)
 	}
 	return Step{Text: text + "; no other replica can lead yet"}
 }
 
 // actionStep returns a step that the slot's leader must execute.
-func (s *Slot) actionStep(leader *replicas.Status, action Action, member replicas.MemberName, text string) Step {
+func (s *Slot) actionStep(leader *replicas.Status, action replicas.Action, member replicas.MemberName,
+	text string) Step {
 	return Step{
 		Action: action,
 		Slot:   s.Number,

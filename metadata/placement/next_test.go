@@ -189,8 +189,8 @@ func showStep(s Step) string {
 		}
 		return text
 	case s.Action != 0:
-		return map[Action]string{AddLearner: "learner", Promote: "promote", Remove: "remove",
-			HandOver: "hand over"}[s.Action] + " " + string(s.Member)
+		return map[replicas.Action]string{replicas.AddLearner: "learner", replicas.Promote: "promote",
+			replicas.Remove: "remove", replicas.HandOver: "hand over"}[s.Action] + " " + string(s.Member)
 	case s.Text == "":
 		return ""
 	}
@@ -450,7 +450,7 @@ func (g *group) manage(t *testing.T) Step {
 		move = &moves[0]
 	}
 	step := c.Next(&c.Slots[0], move)
-	if step.Action == Promote {
+	if step.Action == replicas.Promote {
 		after := c.Slots[0].Leader().Configuration
 		after.Voters = append(slices.Clone(after.Voters), step.Member)
 		survives := majority(&after, func(name replicas.MemberName) bool {
@@ -482,7 +482,7 @@ func (g *group) carryOut(t *testing.T, step Step) {
 			continue
 		}
 		members := log.configuration()
-		if step.Action == HandOver {
+		if step.Action == replicas.HandOver {
 			g.elect(step.Member)
 			return
 		}
@@ -494,11 +494,11 @@ func (g *group) carryOut(t *testing.T, step Step) {
 		is := func(name replicas.MemberName) bool { return name == step.Member }
 		next.Learners = slices.DeleteFunc(next.Learners, is)
 		switch step.Action {
-		case AddLearner:
+		case replicas.AddLearner:
 			next.Learners = append(next.Learners, step.Member)
-		case Promote:
+		case replicas.Promote:
 			next.Voters = append(next.Voters, step.Member)
-		case Remove:
+		case replicas.Remove:
 			next.Voters = slices.DeleteFunc(next.Voters, is)
 		}
 		log.entries = append(log.entries, modelEntry{term: log.term, number: g.rng.Int(), members: &next})

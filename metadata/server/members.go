@@ -50,7 +50,7 @@ func (s *Server) reconcileMembers(ctx context.Context) {
 		}
 		step := p.nextCatalogStep(ctx)
 		s.catalogStep.Store(&step) // for the status
-		if step.Action == placement.NoAction {
+		if step.Action == replicas.NoAction {
 			continue
 		}
 
@@ -60,7 +60,7 @@ func (s *Server) reconcileMembers(ctx context.Context) {
 			continue
 		}
 		step = p.nextCatalogStep(ctx)
-		if step.Action == placement.NoAction {
+		if step.Action == replicas.NoAction {
 			continue
 		}
 		if err := s.executeMemberStep(ctx, &step); err != nil {
@@ -81,13 +81,13 @@ func (s *Server) executeMemberStep(ctx context.Context, step *placement.Step) er
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.ProposeTimeout)
 	defer cancel()
 	switch step.Action {
-	case placement.AddLearner:
+	case replicas.AddLearner:
 		return s.replica.AddLearner(ctx, step.Member, step.Index)
-	case placement.Promote:
+	case replicas.Promote:
 		return s.replica.Promote(ctx, step.Member, step.Index)
-	case placement.PromoteAll:
+	case replicas.PromoteAll:
 		return s.replica.PromoteAll(ctx, step.Index)
-	case placement.Remove:
+	case replicas.Remove:
 		return s.replica.Remove(ctx, step.Member, step.Index)
 	default:
 		return s.replica.HandOver(ctx, step.Member)

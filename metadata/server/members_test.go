@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/metadata/placement"
 	"chasqui/node/replicas"
 )
 
@@ -65,14 +64,14 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 				}
 				standsBy := unreachableVoterBlocksPromotion(cell, staying)
 				step := replacementStep(cell, staying)
-				require.False(t, standsBy && step.Action == placement.Promote)
+				require.False(t, standsBy && step.Action == replicas.Promote)
 				is := func(name replicas.MemberName) bool { return name == step.Member }
 				switch step.Action {
-				case placement.AddLearner:
+				case replicas.AddLearner:
 					members.Learners = append(members.Learners, step.Member)
-				case placement.Promote:
+				case replicas.Promote:
 					members.Learners, members.Voters = nil, append(members.Voters, step.Member)
-				case placement.Remove:
+				case replicas.Remove:
 					members.Voters = slices.DeleteFunc(slices.Clone(members.Voters), is)
 				default:
 					require.Equal(t, c.want, strings.Join(done, ", "))
@@ -82,8 +81,8 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 					}
 					return
 				}
-				verb := map[placement.Action]string{placement.AddLearner: "add ", placement.Promote: "promote ",
-					placement.Remove: "remove "}[step.Action]
+				verb := map[replicas.Action]string{replicas.AddLearner: "add ", replicas.Promote: "promote ",
+					replicas.Remove: "remove "}[step.Action]
 				done = append(done, verb+string(step.Member))
 				require.Less(t, len(done), 10, "it ends: %v", done)
 			}

@@ -145,7 +145,7 @@ func (p *placementState) executableSteps() (steps []placement.Step) {
 	next := cell.Steps()
 	s.slotSteps.Store(&next)
 	for _, step := range next {
-		if step.Command != nil || step.Action != placement.NoAction {
+		if step.Command != nil || step.Action != replicas.NoAction {
 			steps = append(steps, step)
 		}
 	}
@@ -235,7 +235,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 
 	running := 0
 	for _, step := range steps {
-		if step.Action == placement.NoAction {
+		if step.Action == replicas.NoAction {
 			continue
 		}
 		started := requests.Go("ask the leader of a slot", func(context.Context) {
@@ -245,7 +245,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 			running++
 			p.requested[step] = now
 		}
-		if step.Action == placement.HandOver {
+		if step.Action == replicas.HandOver {
 			p.lastTransfer = now
 		}
 	}
@@ -257,7 +257,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 	}
 
 	for range running {
-		if o := <-outcomes; !o.succeeded && o.step.Action == placement.HandOver {
+		if o := <-outcomes; !o.succeeded && o.step.Action == replicas.HandOver {
 			p.transferFailed[o.step.Member.HostID()] = s.host.Clock.Now()
 			// A failed transfer does not start a new leaderBalanceInterval. Otherwise a host with a broken link would be the
 			// target once per interval, and no transfer to another host would ever get its turn.

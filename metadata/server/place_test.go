@@ -43,18 +43,18 @@ func (b *backends) ask(_ context.Context, address string, step *placement.Step) 
 	if !strings.HasPrefix(address, b.leads[step.Slot].HostID()) || group.Index != step.Index {
 		return errors.New("not now")
 	}
-	if step.Action == placement.HandOver {
+	if step.Action == replicas.HandOver {
 		b.leads[step.Slot] = step.Member
 		return nil
 	}
 	group.Index++
 	group.Learners = slices.DeleteFunc(slices.Clone(group.Learners), is)
 	switch step.Action {
-	case placement.AddLearner:
+	case replicas.AddLearner:
 		group.Learners = append(group.Learners, step.Member)
-	case placement.Promote:
+	case replicas.Promote:
 		group.Voters = append(slices.Clone(group.Voters), step.Member)
-	case placement.Remove:
+	case replicas.Remove:
 		group.Voters = slices.DeleteFunc(slices.Clone(group.Voters), is)
 	}
 	return nil

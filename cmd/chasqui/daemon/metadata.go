@@ -137,7 +137,7 @@ func (c *MetadataCommand) start(g *cli.Global, p *role) error {
 	cfg.Shards, cfg.Zones, cfg.PassOn = c.Shards, c.MemberZones, c.PassOn
 	cfg.RequestAction = func(ctx context.Context, address string, step *placement.Step) error {
 		return backend.ChangeMembers(ctx, p.client, address, backend.Membership{
-			Slot: step.Slot, Action: backend.MemberAction(step.Action), Member: step.Member, Index: step.Index,
+			Slot: step.Slot, Action: step.Action, Member: step.Member, Index: step.Index,
 		})
 	}
 	if c.cell == "" {
