@@ -66,33 +66,12 @@ func (r reader) Stats(ctx context.Context, slot uint16, id queue.PartitionID) (q
 // event of the kind history.Forgotten. History returns an error only if no host has responded.
 func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 	message [16]byte) ([]history.Event, error) {
-	var longest []history.Event
-	var errs error
-	anyResponded := false
-	for _, address := range c.membersOf(ctx, slot) {
-		events, err := c.historyAt(ctx, address, encodeHistoryRequest(slot, id, message))
-		if err != nil {
-			errs = errors.Join(errs, err)
-			continue
-		}
-		if !anyResponded || history.Compare(events, longest) > 0 {
-			longest = events
-		}
-		anyResponded = true
-	}
-	if anyResponded {
-		return longest, nil
-	}
-	return nil, fmt.Errorf("%w: slot %d: %w", ErrUnavailable, slot, cmp.Or(errs, errNoHosts))
-}
-
-// historyAt asks one host for the events of a message.
-func (c *Client) historyAt(ctx context.Context, address string, request []byte) ([]history.Event, error) {
-	response, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, append(request, historyMark))
+	request := append(encodeHistoryRequest(slot, id, message), historyMark)
+	lists, err := c.askHistories(ctx, slot, request, history.Decode)
 	if err != nil {
 		return nil, err
 	}
-	return history.Decode(response)
+	return slices.MaxFunc(lists, history.Compare), nil
 }
 
 // Forwarded returns the IDs that begin with one of the prefixes, of the messages in the history of a partition. Like
@@ -103,28 +82,40 @@ func (c *Client) Forwarded(ctx context.Context, slot uint16, id queue.PartitionI
 	for i := range prefixes {
 		request = append(request, prefixes[i][:]...)
 	}
+	lists, err := c.askHistories(ctx, slot, request, func(response []byte) ([]byte, error) {
+		if len(response)%16 != 0 {
+			return nil, errMessage
+		}
+		return response, nil
+	})
+	for found := range slices.Chunk(slices.Concat(lists...), 16) {
+		if !slices.Contains(ids, [16]byte(found)) {
+			ids = append(ids, [16]byte(found))
+		}
+	}
+	return ids, err
+}
+
+// askHistories sends a MethodHistory request to each host of a slot. It returns the valid responses, or an error if
+// there are none.
+func (c *Client) askHistories[T any](ctx context.Context, slot uint16, request []byte,
+	decode func([]byte) (T, error)) (responses []T, _ error) {
 	var errs error
-	anyResponded := false
 	for _, address := range c.membersOf(ctx, slot) {
-		response, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, request)
-		if err == nil && len(response)%16 != 0 {
-			err = errMessage
+		var response T
+		body, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, request)
+		if err == nil {
+			response, err = decode(body)
 		}
-		if err != nil {
-			errs = errors.Join(errs, err)
-			continue
+		if err == nil {
+			responses = append(responses, response)
 		}
-		anyResponded = true
-		for found := range slices.Chunk(response, 16) {
-			if !slices.Contains(ids, [16]byte(found)) {
-				ids = append(ids, [16]byte(found))
-			}
-		}
+		errs = errors.Join(errs, err)
 	}
-	if anyResponded {
-		return ids, nil
+	if len(responses) == 0 {
+		return nil, fmt.Errorf("%w: slot %d: %w", ErrUnavailable, slot, cmp.Or(errs, errNoHosts))
 	}
-	return nil, fmt.Errorf("%w: slot %d: %w", ErrUnavailable, slot, cmp.Or(errs, errNoHosts))
+	return responses, nil
 }
 
 // errNoHosts means that the topology has no hosts for a slot.

@@ -258,11 +258,8 @@ func (in *Installation) checkQuickly(ctx context.Context, store Place) (*Manifes
 	if manifest.Signature == "" {
 		return manifest, nil
 	}
-	var keys [][]byte
-	if err := in.persist(ctx, stepTimeout, func(ctx context.Context) (err error) {
-		keys, err = in.Keys(ctx, manifest.ID)
-		return err
-	}); err != nil {
+	keys, err := in.keysOf(ctx, stepTimeout, manifest.ID)
+	if err != nil {
 		return nil, fmt.Errorf("its keys are not available: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	if _, err := signer(keys, manifest); err != nil {

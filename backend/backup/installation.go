@@ -137,6 +137,20 @@ func (in *Installation) persist(ctx context.Context, most time.Duration, try fun
 	}
 }
 
+// keysOf is Keys, retried as by persist.
+func (in *Installation) keysOf(ctx context.Context, most time.Duration, backup uint64) (keys [][]byte, err error) {
+	err = in.persist(ctx, most, func(ctx context.Context) (err error) {
+		keys, err = in.Keys(ctx, backup)
+		return err
+	})
+	return keys, err
+}
+
+// record adds a note to the catalog, retried as by persist.
+func (in *Installation) record(ctx context.Context, most time.Duration, note catalog.BackupNote) error {
+	return in.persist(ctx, most, func(ctx context.Context) error { return in.Catalog.NoteBackup(ctx, note) })
+}
+
 // noteMade records the backup in the catalog, so that status and metrics can show its age.
 func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
 	fingerprints, err := in.fingerprints(ctx, m)

@@ -28,7 +28,7 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 	log := Log{Queue: id.Queue, Partition: id.Partition}
 	saved := uint64(0)
 	file, err := t.write(ctx, fmt.Sprintf("log-%d-%d", id.Queue, id.Partition), func(w *fileWriter) error {
-		return t.savePartition(ctx, w, slot, queue.LogPart(id), func(part *queue.CapturedPart) {
+		return t.saveFrom(ctx, w, slot, queue.LogPart(id), queue.CaptureCursor{}, func(part *queue.CapturedPart) {
 			for _, reader := range slices.SortedFunc(maps.Keys(part.ReaderPositions()), queue.PartitionID.Compare) {
 				log.Readers = append(log.Readers, Reader{Queue: reader.Queue, Passed: part.ReaderPositions()[reader]})
 			}

@@ -24,13 +24,7 @@ type Search struct {
 // Find is Search.Find for a restore into the installation. With again it returns the backup whose restore has begun.
 func (in *Installation) Find(ctx context.Context, place Place, again bool) (Store, error) {
 	s := Search{Reporter: in.Reporter, Now: in.Host.Clock.Now()}
-	s.Keys = func(ctx context.Context, id uint64) (keys [][]byte, err error) {
-		err = in.persist(ctx, tryTimeout, func(ctx context.Context) error {
-			keys, err = in.Keys(ctx, id)
-			return err
-		})
-		return keys, err
-	}
+	s.Keys = func(ctx context.Context, id uint64) ([][]byte, error) { return in.keysOf(ctx, tryTimeout, id) }
 	if again {
 		known, err := in.Catalog.Backups(ctx)
 		if err != nil {

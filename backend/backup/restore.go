@@ -133,11 +133,8 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 		return fmt.Errorf("the backup needs level %d, and the cluster is at level %d: finish its upgrade first",
 			feature.TaggedFields, level)
 	}
-	var keys [][]byte
-	if err := r.persist(ctx, tryTimeout, func(ctx context.Context) (err error) {
-		keys, err = r.Keys(ctx, manifest.ID)
-		return err
-	}); err != nil {
+	keys, err := r.keysOf(ctx, tryTimeout, manifest.ID)
+	if err != nil {
 		return err
 	}
 	if err := r.readProgress(ctx); err != nil {
@@ -209,7 +206,7 @@ func (r *restoring) readProgress(ctx context.Context) (err error) {
 // note records a step of the restore in the catalog.
 func (r *restoring) note(ctx context.Context, note catalog.BackupNote) error {
 	note.Backup = r.backup.ID
-	return r.persist(ctx, patience, func(ctx context.Context) error { return r.Catalog.NoteBackup(ctx, note) })
+	return r.record(ctx, patience, note)
 }
 
 var errOtherRestore = errors.New("nothing was changed, because the restore of another backup has since started")

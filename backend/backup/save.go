@@ -173,7 +173,7 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 				return err
 			}
 		}
-		if err := t.savePartition(ctx, w, slot, id, func(*queue.CapturedPart) {}); err != nil {
+		if err := t.saveFrom(ctx, w, slot, id, queue.CaptureCursor{}, func(*queue.CapturedPart) {}); err != nil {
 			return err
 		}
 		if t.byID[id.Queue].Attributes.KeepDeleted == 0 {
@@ -186,13 +186,7 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 	return nil
 }
 
-// savePartition writes the messages of a partition. It calls look with each part before writing it.
-func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
-	look func(*queue.CapturedPart)) error {
-	return t.saveFrom(ctx, w, slot, id, queue.CaptureCursor{}, look)
-}
-
-// saveFrom is savePartition for the parts from a cursor on.
+// saveFrom writes the messages of a partition from a cursor on. It calls look with each part before writing it.
 func (t *taking) saveFrom(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
 	from queue.CaptureCursor, look func(*queue.CapturedPart)) error {
 	for next := &from; next != nil; {

@@ -115,16 +115,12 @@ func (t *turn) checkNoClone(ctx context.Context, place Place, own dated) error {
 
 // noteWritten records the ID of a new backup. That must precede its mark, or a crash would leave an unknown backup.
 func (t *turn) noteWritten(ctx context.Context, manifest *Manifest) error {
-	return t.persist(ctx, silenceMax, func(ctx context.Context) error {
-		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupWritten, Backup: manifest.ID})
-	})
+	return t.record(ctx, silenceMax, catalog.BackupNote{Step: catalog.BackupWritten, Backup: manifest.ID})
 }
 
 // beginSeries gives the cluster a new ID for its backups.
 func (t *turn) beginSeries(ctx context.Context) error {
-	if err := t.persist(ctx, leaseTime, func(ctx context.Context) error {
-		return t.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.SeriesBegun, Backup: t.id})
-	}); err != nil {
+	if err := t.record(ctx, leaseTime, catalog.BackupNote{Step: catalog.SeriesBegun, Backup: t.id}); err != nil {
 		return err
 	}
 	t.newSeries = true

@@ -75,10 +75,8 @@ func (in *Installation) takeTurn(ctx context.Context, due func(version uint64) (
 // renew begins or renews the turn, and records a place unless it is zero. metadata.ErrConflict means that another
 // backup has the turn.
 func (t *turn) renew(ctx context.Context, place catalog.DestinationTimes) error {
-	return t.persist(ctx, leaseTime, func(ctx context.Context) error {
-		return t.Catalog.NoteBackup(ctx,
-			catalog.BackupNote{Step: catalog.TurnHeld, Backup: t.id, IfVersion: t.before.Version, Destination: place})
-	})
+	return t.record(ctx, leaseTime,
+		catalog.BackupNote{Step: catalog.TurnHeld, Backup: t.id, IfVersion: t.before.Version, Destination: place})
 }
 
 // hold keeps the turn during work, and then ends it. The context of work ends if the turn is lost.

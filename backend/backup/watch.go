@@ -46,9 +46,7 @@ func (in *Installation) watch(ctx context.Context, r *Rotation, done *RotateResu
 	if note.Lost {
 		done.Lost = true
 	}
-	if err := in.persist(ctx, leaseTime, func(ctx context.Context) error {
-		return in.Catalog.NoteBackup(ctx, note)
-	}); err != nil {
+	if err := in.record(ctx, leaseTime, note); err != nil {
 		return fmt.Errorf("report the state of %s: %w", r.Name, err)
 	}
 	return nil

@@ -140,12 +140,7 @@ func (m *Member) inOrder() []asideMessage {
 // transferAll moves messages to dead-letter queues until ctx ends. Each of these queues gets a task of its own, because
 // a transfer to an unavailable queue takes transferTimeout to fail.
 func (m *Member) transferAll(ctx context.Context) {
-	for {
-		select {
-		case <-m.moving:
-		case <-ctx.Done():
-			return
-		}
+	for m.moving.Wait(ctx) {
 		for _, target := range m.claimTargets() {
 			m.tasks.Go("move dead letters to "+target.Name, func(ctx context.Context) { m.transferTo(ctx, target) })
 		}

@@ -203,12 +203,7 @@ func (m *Member) checkFits(c *queue.Command) error {
 
 // storeAll writes applied operations to the log until ctx ends.
 func (m *Member) storeAll(ctx context.Context) {
-	for {
-		select {
-		case <-m.store:
-		case <-ctx.Done():
-			return
-		}
+	for m.store.Wait(ctx) {
 		for more := true; more; {
 			var err error
 			if more, err = m.storeSome(ctx); err != nil {

@@ -153,12 +153,7 @@ func (m *Member) lacksBoots(now time.Time) bool {
 // ship sends a peer the operations that it is missing, and reports what is on this host's disk, until the peer leaves
 // the slot.
 func (m *Member) ship(ctx context.Context, p *peer) {
-	for {
-		select {
-		case <-p.more:
-		case <-ctx.Done():
-			return
-		}
+	for p.more.Wait(ctx) {
 		for {
 			body, method, ok := m.next(p)
 			if !ok {

@@ -77,12 +77,7 @@ func (l *line) get(d Dot) (message, bool) { return l.messages.Get(message{dot: d
 
 // all returns the messages in order of their dots.
 func (l *line) all() []message {
-	all := make([]message, 0, l.messages.Len())
-	l.messages.Ascend(func(m message) bool {
-		all = append(all, m)
-		return true
-	})
-	return all
+	return slices.AppendSeq(make([]message, 0, l.messages.Len()), l.messages.Ascend)
 }
 
 func (l *line) add(m message) {

@@ -272,14 +272,13 @@ func (q *contents) purge(upTo vector) {
 // removing a million one by one would hold up heartbeats.
 func (q *contents) removeAll(gone func(*message) bool) {
 	var removed, left []message
-	q.messages.Ascend(func(m message) bool {
+	for m := range q.messages.Ascend {
 		if gone(&m) {
 			removed = append(removed, m)
 		} else {
 			left = append(left, m)
 		}
-		return true
-	})
+	}
 	if len(removed) > len(left) {
 		q.clear()
 		for _, m := range left {

@@ -153,10 +153,9 @@ func (m *Member) Scan(queueID uint64, query *queue.ScanQuery) *queue.ScanPage {
 	}
 	if page.Next.StartedMs == 0 {
 		page.Next.StartedMs = nowMs
-		q.messages.Ascend(func(stored message) bool { // the clock of the host that has accepted a message may be ahead
+		for stored := range q.messages.Ascend { // the clock of the host that has accepted a message may be ahead
 			page.Next.StartedMs = max(page.Next.StartedMs, stored.sentMs)
-			return true
-		})
+		}
 	}
 
 	size := 0

@@ -132,14 +132,14 @@ func formatShortDuration(d time.Duration) string {
 
 // Work returns the recent work of the consumers of all queues in the slots, by queue ID.
 func (c *Client) Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error) {
-	found, err := c.consumerEntries(ctx, slots)
+	found, err := c.Programs(ctx, slots)
 	return backend.WorkOf(found), err
 }
 
 // Published returns the recent publishes per second of each topic in the slots. The key is the ID of the topic's
 // record.
 func (c *Client) Published(ctx context.Context, slots []uint16) (map[uint64]float64, error) {
-	found, err := c.consumerEntries(ctx, slots)
+	found, err := c.Programs(ctx, slots)
 	perSecond := map[uint64]float64{}
 	for i := range found {
 		perSecond[found[i].Queue] += found[i].SentPerSecond()
@@ -150,11 +150,6 @@ func (c *Client) Published(ctx context.Context, slots []uint16) (map[uint64]floa
 // Programs returns all applications that have sent, published or received within the last hour. The result has one
 // entry for each application, queue and frontend.
 func (c *Client) Programs(ctx context.Context, slots []uint16) ([]backend.Consumer, error) {
-	return c.consumerEntries(ctx, slots)
-}
-
-// consumerEntries returns the entries of all frontends' reports about the queues in the slots.
-func (c *Client) consumerEntries(ctx context.Context, slots []uint16) ([]backend.Consumer, error) {
 	found := make([][]backend.Consumer, len(slots))
 	err := c.fanOut(indexes(len(slots)), func(i int) (err error) {
 		found[i], err = c.backend.Consumers(ctx, slots[i], backend.AllQueues)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"chasqui/backend"
-	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
 
@@ -74,7 +73,7 @@ func (b *consumerReports) list(slot uint16, queue uint64, now time.Time) (found 
 
 // reportConsumers serves MethodReportConsumers.
 func (s *Server) reportConsumers(call *rpc.Call, r *backend.ConsumersReport) (*backend.EmptyResponse, error) {
-	if err := s.checkLeader(r.Slot); err != nil {
+	if _, err := s.ledSlot(r.Slot); err != nil {
 		return nil, err
 	}
 	r.Frontend = cmp.Or(call.Peer().ID, r.Frontend) // an authenticated ID takes precedence over the claimed one
@@ -84,17 +83,8 @@ func (s *Server) reportConsumers(call *rpc.Call, r *backend.ConsumersReport) (*b
 
 // consumers serves MethodConsumers.
 func (s *Server) consumers(_ *rpc.Call, q *backend.ConsumersRequest) (*backend.Consumers, error) {
-	if err := s.checkLeader(q.Slot); err != nil {
+	if _, err := s.ledSlot(q.Slot); err != nil {
 		return nil, err
 	}
 	return &backend.Consumers{Found: s.consumerReports.list(q.Slot, q.Queue, s.host.Clock.Now())}, nil
-}
-
-// checkLeader returns an error unless this host leads a slot.
-func (s *Server) checkLeader(number uint16) error {
-	slot, err := s.slot(number)
-	if err == nil && !slot.Replica().IsLeader() {
-		err = remoteError(slot, replication.ErrNotLeader)
-	}
-	return err
 }

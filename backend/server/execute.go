@@ -35,6 +35,15 @@ func (s *Server) slot(number uint16) (*slot.Slot, error) {
 	return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader} // this host has no replica; the client tries another host
 }
 
+// ledSlot returns a slot, or an error unless this host leads it.
+func (s *Server) ledSlot(number uint16) (*slot.Slot, error) {
+	slot, err := s.slot(number)
+	if err == nil && !slot.Replica().IsLeader() {
+		return nil, remoteError(slot, replication.ErrNotLeader)
+	}
+	return slot, err
+}
+
 // execute handles MethodExecute: it admits a command, and submits it to its slot.
 //
 // It runs on the goroutine that reads the connection. So it decodes as little as possible, and does not wait for the

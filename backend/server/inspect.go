@@ -7,7 +7,6 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
-	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
 
@@ -86,12 +85,9 @@ func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUp
 
 // capture takes the point-in-time view of a slot that a backup reads.
 func (s *Server) capture(call *rpc.Call, q *backend.CaptureRequest) (*backend.EmptyResponse, error) {
-	target, err := s.slot(q.Slot)
+	target, err := s.ledSlot(q.Slot)
 	if err != nil {
 		return nil, err
-	}
-	if !target.Replica().IsLeader() {
-		return nil, remoteError(target, replication.ErrNotLeader)
 	}
 	member, err := s.placedMember(q.Slot)
 	if err != nil {

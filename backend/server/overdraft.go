@@ -7,7 +7,6 @@ import (
 	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
-	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
 
@@ -66,15 +65,12 @@ func (s *Server) sendOnLeader(handle func(*rpc.Call, *slot.Slot, *backend.Execut
 			call.Fail(badRequest(err))
 			return
 		}
-		target, err := s.slot(request.Slot)
-		switch {
-		case err != nil:
+		target, err := s.ledSlot(request.Slot)
+		if err != nil {
 			call.Fail(err)
-		case !target.Replica().IsLeader():
-			call.Fail(remoteError(target, replication.ErrNotLeader))
-		default:
-			handle(call, target, request, c.Partition)
+			return
 		}
+		handle(call, target, request, c.Partition)
 	}
 }
 
