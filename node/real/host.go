@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"chasqui/node"
+	"chasqui/node/goclock"
 	"chasqui/node/health"
 	"chasqui/node/level"
 )
@@ -76,7 +77,7 @@ func New(opts Options) (node.Host, error) {
 	}
 	host := node.Host{
 		Name:         opts.Name,
-		Clock:        clock{},
+		Clock:        goclock.Clock{},
 		Network:      network{newNames(), local},
 		External:     outside{newNames()}, // of its own: users may name very many hosts
 		VirtualIPs:   addresses{},
@@ -85,7 +86,7 @@ func New(opts Options) (node.Host, error) {
 		BootID:       bootID(),
 		Random:       random{},
 		Log:          node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
-		Problems:     health.NewList(clock{}.Now),
+		Problems:     health.NewList(goclock.Clock{}.Now),
 		Tasks:        node.NewTasks(context.Background()),
 		Fail:         opts.Fail,
 	}

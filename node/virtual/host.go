@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"chasqui/node"
+	"chasqui/node/goclock"
 	"chasqui/node/health"
 )
 
@@ -46,14 +47,14 @@ func New(opts Options) (node.Host, error) {
 	card := theCard()
 	host := node.Host{
 		Name:       opts.Name,
-		Clock:      clock{},
+		Clock:      goclock.Clock{},
 		Network:    network{card},
 		External:   outside{network{card}},
 		VirtualIPs: addresses{card},
 		BootID:     opts.Name, // a simulated machine runs one process
 		Random:     random{},
 		Log:        node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
-		Problems:   health.NewList(clock{}.Now),
+		Problems:   health.NewList(goclock.Clock{}.Now),
 		Tasks:      node.NewTasks(context.Background()),
 		Fail:       opts.Fail,
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"chasqui/node"
+	"chasqui/node/goclock"
 )
 
 // Global are the flags and the streams of every command.
@@ -50,6 +51,9 @@ type Machine struct {
 	// UntilStop returns a context whose end stops a server, in place of a signal.
 	UntilStop func() (ctx context.Context, release func())
 }
+
+// Clock returns the clock for a command that needs no other part of a host.
+func Clock() node.Clock { return goclock.Clock{} }
 
 // OnTerminal reports whether a person sees what is printed, rather than a file or a program.
 func (g *Global) OnTerminal() bool { return isTerminal(g.Stdout) }

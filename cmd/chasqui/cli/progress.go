@@ -5,8 +5,6 @@ import (
 	"math"
 	"sync"
 	"time"
-
-	"chasqui/node"
 )
 
 // Pace is how fast long work goes.
@@ -48,7 +46,6 @@ func (p *Pace) Text(now time.Time, done, total int) string {
 
 // Progress shows on a terminal how far long work is. Its methods may be called concurrently.
 type Progress struct {
-	host node.Host
 	verb string
 
 	mu   sync.Mutex // guards verb and the fields below
@@ -58,22 +55,11 @@ type Progress struct {
 	shown, logged time.Time
 }
 
-// NewProgress returns the progress of work that begins now. verb says what was done with a number of things. The caller
-// must call Stop.
-func NewProgress(g *Global, verb string) (*Progress, error) {
-	host, err := OpenHost(g, "progress", "")
-	if err != nil {
-		return nil, err
-	}
-	now := host.Clock.Now()
-	return &Progress{host: host, verb: verb, live: NewLive(g.Stderr), pace: NewPace(now), logged: now}, nil
+// NewProgress returns the progress of work that begins now. verb says what was done with a number of things.
+func NewProgress(g *Global, verb string) *Progress {
+	now := Clock().Now()
+	return &Progress{verb: verb, live: NewLive(g.Stderr), pace: NewPace(now), logged: now}
 }
-
-// Clock returns the clock that measures the work.
-func (p *Progress) Clock() node.Clock { return p.host.Clock }
-
-// Stop gives back what NewProgress has taken.
-func (p *Progress) Stop() { p.host.Tasks.Stop() }
 
 // Clear takes the line away, before something else is printed.
 func (p *Progress) Clear() error {
@@ -101,7 +87,7 @@ func (p *Progress) line(done, total int) string {
 	if total > 0 {
 		of = fmt.Sprintf(" of about %d", total)
 	}
-	return fmt.Sprintf("%s %d%s%s", p.verb, done, of, p.pace.Text(p.host.Clock.Now(), done, total))
+	return fmt.Sprintf("%s %d%s%s", p.verb, done, of, p.pace.Text(Clock().Now(), done, total))
 }
 
 // drawInterval is the least time between two lines of ShowStep on a terminal, and logInterval that elsewhere.
@@ -114,7 +100,7 @@ const (
 func (p *Progress) ShowStep(step string, done, total int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := p.host.Clock.Now()
+	now := Clock().Now()
 	if step != p.verb {
 		p.verb, p.pace = step, NewPace(now)
 	}

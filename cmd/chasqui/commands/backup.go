@@ -221,11 +221,7 @@ func (c *backupCommand) showDated(g *cli.Global, done *backup.RotateResult) erro
 
 // report calls use with what shows the progress of a backup or a restoration. clear takes that off the terminal.
 func report(g *cli.Global, use func(report backup.Reporter, clear func()) error) error {
-	progress, err := cli.NewProgress(g, "")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "")
 	clear := func() { _ = progress.Clear() } // what cannot be printed is no reason to stop
 	defer clear()
 	return use(backup.Reporter{

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,13 +115,18 @@ func TestAHungScheduleDoesNotBlockTheStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host, err := real.New(real.Options{Name: "host", LogOutput: io.Discard})
 		require.NoError(t, err)
-		hangs := &cli.Machine{Adapt: func(*node.Host) { <-t.Context().Done() }}
+		var hasHung atomic.Bool
+		hangs := &cli.Machine{Adapt: func(*node.Host) {
+			hasHung.Store(true)
+			<-t.Context().Done()
+		}}
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
 		began := time.Now()
 		schedule := commands.BackupSchedule{BackupTo: "backups"}
 		schedule.RunBackups(ctx, &cli.Global{Stderr: io.Discard, Machine: hangs}, host, "no-such-directory")
 		require.Less(t, time.Since(began), time.Minute+5*time.Second)
+		require.True(t, hasHung.Load())
 	})
 }
 

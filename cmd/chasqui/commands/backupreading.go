@@ -20,14 +20,9 @@ func IsBackup(ctx context.Context, g *cli.Global, name string) bool {
 }
 
 // findBackup returns the backup in a place that a restore would use. keys is as for backup.Open.
-func findBackup(ctx context.Context, g *cli.Global, place backup.Place, report backup.Reporter,
+func findBackup(ctx context.Context, place backup.Place, report backup.Reporter,
 	keys func(context.Context, uint64) ([][]byte, error)) (backup.Store, error) {
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return nil, err
-	}
-	defer host.Tasks.Stop()
-	return backup.Search{Reporter: report, Keys: keys, Now: host.Clock.Now()}.Find(ctx, place)
+	return backup.Search{Reporter: report, Keys: keys, Now: cli.Clock().Now()}.Find(ctx, place)
 }
 
 // ErrNoBackupKeys means that a backup is signed, and that neither a passphrase nor a keyring was given.
@@ -48,7 +43,7 @@ func OpenBackup(ctx context.Context, g *cli.Global, from, passphraseFile string,
 			return err
 		}
 		if passphraseFile != "" && carried.isEmpty() {
-			if _, err := findBackup(ctx, g, place, report, nil); err != nil {
+			if _, err := findBackup(ctx, place, report, nil); err != nil {
 				return err
 			}
 			return errors.New(noCarriedKeyring(from) + ": pass it with --keyring")
@@ -62,7 +57,7 @@ func OpenBackup(ctx context.Context, g *cli.Global, from, passphraseFile string,
 				return given.BackupKeys(id), nil
 			}
 		}
-		store, err := findBackup(ctx, g, place, report, keys)
+		store, err := findBackup(ctx, place, report, keys)
 		if err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func (c *KeyringImportCommand) readBackup(g *cli.Global) (keyring *encryption.Ke
 		if carried.isEmpty() {
 			return errors.New(noCarriedKeyring(c.Copy))
 		}
-		store, err := findBackup(ctx, g, place, report, carried.backupKeys)
+		store, err := findBackup(ctx, place, report, carried.backupKeys)
 		if err != nil {
 			return err
 		}

@@ -219,7 +219,7 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	}
 	var found checked
 	if err := report(g, func(report backup.Reporter, _ func()) error {
-		store, err := findBackup(ctx, g, place, report, keys)
+		store, err := findBackup(ctx, place, report, keys)
 		if err != nil {
 			return err
 		}

@@ -144,11 +144,7 @@ func (c *Command) Run(g *cli.Global) error {
 	if err != nil {
 		return err
 	}
-	e.shown, err = cli.NewProgress(g, "exported")
-	if err != nil {
-		return err
-	}
-	defer e.shown.Stop()
+	e.shown = cli.NewProgress(g, "exported")
 	e.closeKeys = func() {}
 	defer func() { e.closeKeys() }()
 	if err := errors.Join(export(ctx, c, g, e), e.shown.Clear()); err != nil {

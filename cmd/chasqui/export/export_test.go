@@ -36,10 +36,7 @@ func TestAnIncompleteExportFails(t *testing.T) {
 func TestTopicsWithTheLongestNamesGetFiles(t *testing.T) {
 	e := &exporter{host: nodetest.RealHostIn(t, "export", t.TempDir()), files: map[string]*exported{},
 		written: map[writtenMessage]bool{}, numbers: map[queue.Target]uint32{}}
-	var err error
-	e.shown, err = cli.NewProgress(&cli.Global{Stdout: io.Discard, Stderr: io.Discard}, "exported")
-	require.NoError(t, err)
-	defer e.shown.Stop()
+	e.shown = cli.NewProgress(&cli.Global{Stdout: io.Discard, Stderr: io.Discard}, "exported")
 	topic := strings.Repeat("t", 256)
 	for _, name := range []string{"~" + topic, "~~" + topic + "~1", "~~" + topic + "~2"} {
 		its := &queue.Settings{Account: "000000000000", Name: name}

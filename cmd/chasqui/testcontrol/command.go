@@ -132,13 +132,8 @@ func (c *Command) signedRequest(ctx context.Context, g *cli.Global, target strin
 	if err != nil {
 		return nil, err
 	}
-	host, err := cli.OpenHost(g, "test", "")
-	if err != nil {
-		return nil, err
-	}
-	defer host.Tasks.Stop()
 	key := aws.Credentials{AccessKeyID: c.AccessKey, SecretAccessKey: c.SecretKey, SessionToken: c.SessionToken}
 	emptyBody := sha256.Sum256(nil)
-	err = v4.NewSigner().SignHTTP(ctx, key, request, hex.EncodeToString(emptyBody[:]), "sqs", c.Region, host.Clock.Now())
+	err = v4.NewSigner().SignHTTP(ctx, key, request, hex.EncodeToString(emptyBody[:]), "sqs", c.Region, cli.Clock().Now())
 	return request, err
 }

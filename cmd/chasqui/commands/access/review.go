@@ -68,14 +68,9 @@ func awaitDeliveries(ctx context.Context, g *cli.Global, facts consequence.Servi
 	if err != nil || !slices.ContainsFunc(found, mayPass) {
 		return found, err
 	}
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return nil, err
-	}
-	defer host.Tasks.Stop()
-	deadline := host.Clock.Now().Add(deliveryWaitMax)
-	for err == nil && slices.ContainsFunc(found, mayPass) && host.Clock.Now().Before(deadline) {
-		if err := node.Wait(ctx, host.Clock, LookEvery); err != nil {
+	deadline := cli.Clock().Now().Add(deliveryWaitMax)
+	for err == nil && slices.ContainsFunc(found, mayPass) && cli.Clock().Now().Before(deadline) {
+		if err := node.Wait(ctx, cli.Clock(), LookEvery); err != nil {
 			return nil, err
 		}
 		found, err = Consequences(ctx, facts, changes)

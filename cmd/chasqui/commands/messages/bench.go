@@ -126,13 +126,8 @@ func (c *BenchCommand) Run(ctx context.Context, g *cli.Global) (err error) {
 	if c.Rate > 0 && c.Size < benchStampBytes {
 		return cli.Misused("--size %d: with --rate, a message needs %d bytes for its timestamp", c.Size, benchStampBytes)
 	}
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	connection := c.Connect(benchWait)
-	name := fmt.Sprintf("chasqui-bench-%d", host.Clock.Now().UnixMilli())
+	name := fmt.Sprintf("chasqui-bench-%d", cli.Clock().Now().UnixMilli())
 	made, err := connection.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: &name, Attributes: c.Attribute})
 	if err != nil {
 		return connection.Explain("create "+name, err)
@@ -145,10 +140,10 @@ func (c *BenchCommand) Run(ctx context.Context, g *cli.Global) (err error) {
 		}
 	}()
 	fmt.Fprintf(g.Stderr, "%d clients send to %s, and %d receive, for %v\n", c.Clients, name, c.Clients, c.For)
-	run := &benchRun{BenchCommand: c, connection: connection, url: made.QueueUrl, clock: host.Clock,
-		began: host.Clock.Now()}
+	run := &benchRun{BenchCommand: c, connection: connection, url: made.QueueUrl, clock: cli.Clock(),
+		began: cli.Clock().Now()}
 	run.load(ctx)
-	elapsed := node.Since(host.Clock, run.began)
+	elapsed := node.Since(cli.Clock(), run.began)
 	if run.sent.messages == 0 && run.sent.err != nil {
 		return connection.Explain("send to "+name, run.sent.err)
 	}

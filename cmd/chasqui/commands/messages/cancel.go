@@ -45,11 +45,7 @@ func (c *cancelCommand) Run(ctx context.Context, g *cli.Global, selected *kong.C
 	}
 	inspector := m.Inspect(g, selected, &c.InspectorFlags, connection, *url)
 	defer inspector.Close()
-	progress, err := cli.NewProgress(g, "searched")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "searched")
 
 	ids, left := distinctIDs(c.ID)
 	take := peek.Take{Action: peek.Delete, State: peek.Delayed}

@@ -233,16 +233,12 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	host, err := cli.OpenHost(g, "console", "")
+	connection := d.Connect(0)
+	source, err := connection.QueueARN(ctx, c.Queue)
 	if err != nil {
 		return err
 	}
-	defer host.Tasks.Stop()
-	connection := d.Connect(0)
-	input := &sqs.StartMessageMoveTaskInput{}
-	if input.SourceArn, err = connection.QueueARN(ctx, c.Queue); err != nil {
-		return err
-	}
+	input := &sqs.StartMessageMoveTaskInput{SourceArn: source}
 	if c.toSubscription() {
 		if err := connection.CheckARNs(ctx, c.To); err != nil {
 			return err
@@ -262,7 +258,7 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 	if err != nil {
 		return err
 	}
-	r := redrive{tasks: connection, clock: host.Clock, progress: cli.NewLive(g.Stderr), queue: c.Queue}
+	r := redrive{tasks: connection, clock: cli.Clock(), progress: cli.NewLive(g.Stderr), queue: c.Queue}
 	line, err := r.run(ctx, input, c.Detach)
 	if err != nil {
 		return elsewhere(ctx, connection, c.Queue, explainTask(connection, c.Queue, err))

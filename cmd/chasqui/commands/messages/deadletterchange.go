@@ -91,16 +91,12 @@ func (c *deadLetterRedriveCommand) moveChanged(g *cli.Global, selected *kong.Con
 	if err != nil {
 		return err
 	}
-	progress, err := cli.NewProgress(g, "moved")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "moved")
 	// An operator's access would not do for the moves.
 	inspector := connection.Inspect(*from)
 
 	r := &filteredRedrive{
-		queue: inspector, name: inspector.Queue(), clock: progress.Clock(), rate: int(c.Rate), want: math.MaxInt,
+		queue: inspector, name: inspector.Queue(), clock: cli.Clock(), rate: int(c.Rate), want: math.MaxInt,
 		take: peek.Take{Action: peek.Move, State: peek.Visible, To: to, Change: change}, mayOvertake: c.Yes,
 		show: func(moved, examined int) error {
 			return progress.ShowDetail(moved, fmt.Sprintf("searched %d", examined))

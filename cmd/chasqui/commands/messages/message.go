@@ -171,23 +171,14 @@ func (c *sendCommand) Run(g *cli.Global, m *Command) error {
 	}
 	prepare := c.prepare
 	if c.Exported {
-		host, err := cli.OpenHost(g, "console", "")
-		if err != nil {
-			return err
-		}
-		defer host.Tasks.Stop()
-		if prepare, err = c.prepareExported(ctx, connection, url, host.Clock); err != nil {
+		if prepare, err = c.prepareExported(ctx, connection, url, cli.Clock()); err != nil {
 			return err
 		}
 	}
 	counted := (c.Lines || c.Exported || c.Quiet) && m.Output == "table"
 	var mu sync.Mutex // guards stored and sent
 	stored, sent := 0, []SentLine{}
-	progress, err := cli.NewProgress(g, "sent")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "sent")
 	sender := batchSender{connection: connection, url: url, prepare: prepare, stored: func(lines []SentLine) error {
 		mu.Lock()
 		defer mu.Unlock()

@@ -91,11 +91,7 @@ func (c *moveCommand) Run(ctx context.Context, g *cli.Global, m *Command) error 
 	}
 	notePause(ctx, g, connection, move.from)
 	notePause(ctx, g, connection, move.to)
-	progress, err := cli.NewProgress(g, "moved")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "moved")
 	move.progress = func(moved int) error { return progress.Show(moved, most) }
 	moved, err := move.run(ctx, most, c.Parallel)
 	err = errors.Join(progress.Clear(), err)

@@ -86,11 +86,7 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 	}
 	inspector := m.Inspect(g, selected, &c.InspectorFlags, connection, *url)
 	defer inspector.Close()
-	progress, err := cli.NewProgress(g, "searched")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "searched")
 
 	var now time.Time
 	if c.Since.IsRelative() || c.Until.IsRelative() {

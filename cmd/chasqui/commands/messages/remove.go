@@ -60,11 +60,7 @@ func (c *removeCommand) remove(g *cli.Global) error {
 	defer release()
 	inspector := access.InspectAsOperator(g, &c.ClusterFlags, &c.FrontendFlags, c.Account, c.Queue)
 	defer inspector.Close()
-	progress, err := cli.NewProgress(g, "searched")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "searched")
 
 	take := peek.Take{Action: peek.Delete}
 	if c.DeadLetter {

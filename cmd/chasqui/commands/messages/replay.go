@@ -174,11 +174,7 @@ func (c *replayCommand) destination(inspector *access.Inspector) string {
 
 // selectMessages searches the kept messages. Ctrl-C ends the process meanwhile, because nothing has changed yet.
 func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspector) (*peek.Selection, error) {
-	progress, err := cli.NewProgress(g, "searched")
-	if err != nil {
-		return nil, err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "searched")
 	ctx := context.Background()
 	now, err := inspector.Now(ctx)
 	if err != nil {
@@ -193,7 +189,7 @@ func (c *replayCommand) selectMessages(g *cli.Global, inspector *access.Inspecto
 	}
 	if end := replay.Filter.DeletedUntil; c.Again && end.After(now) && !c.Until.Time(now).After(now) {
 		// --until names the current second, which must be over before anything is replayed.
-		if err := node.Wait(ctx, progress.Clock(), end.Sub(now)); err != nil {
+		if err := node.Wait(ctx, cli.Clock(), end.Sub(now)); err != nil {
 			return nil, err
 		}
 		now = end
@@ -259,19 +255,15 @@ func (c *replayCommand) replay(g *cli.Global, queue *access.Inspector, addresses
 	line *replayLine) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
-	progress, err := cli.NewProgress(g, "replayed")
-	if err != nil {
-		return err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "replayed")
 	r := replayer{
-		queue: queue, clock: progress.Clock(), to: c.To,
+		queue: queue, clock: cli.Clock(), to: c.To,
 		show: func(replayed int) error { return progress.ShowStep("replayed", replayed, len(addresses)) },
 	}
 	if c.Rate != nil {
 		r.rate = *c.Rate
 	}
-	err = r.run(ctx, addresses)
+	err := r.run(ctx, addresses)
 	switch {
 	case access.HasCause(err, access.CapReached):
 		err = fmt.Errorf("%w; the other messages stay among the deleted ones. Let consumers catch up, or raise the cap "+

@@ -53,15 +53,10 @@ func (c *tailCommand) Run(ctx context.Context, g *cli.Global, selected *kong.Con
 	if err != nil {
 		return err
 	}
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	inspector := m.Inspect(g, selected, &c.InspectorFlags, connection, *url)
 	defer inspector.Close()
 
-	t := tail{queue: inspector, clock: host.Clock, out: g.Stdout, form: m.Output, outage: cli.NewLive(g.Stderr)}
+	t := tail{queue: inspector, clock: cli.Clock(), out: g.Stdout, form: m.Output, outage: cli.NewLive(g.Stderr)}
 	err = t.begin(ctx, c.Count)
 	if err == nil {
 		err = t.follow(ctx)

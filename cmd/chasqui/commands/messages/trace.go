@@ -109,11 +109,7 @@ func (c *traceCommand) search(g *cli.Global, selected *kong.Context, m *Command)
 		return sum, err
 	}
 	defer inspector.Close()
-	progress, err := cli.NewProgress(g, "searched")
-	if err != nil {
-		return sum, err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "searched")
 
 	request := &msgtrace.Request{Topic: topic, Query: c.Query}
 	for {

@@ -55,12 +55,7 @@ Examples:
 
 // Run seeks.
 func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
-	now := host.Clock.Now()
+	now := cli.Clock().Now()
 	to, _, err := c.position(now) // reports a mistake without a request
 	if err != nil {
 		return err

@@ -102,13 +102,8 @@ func (c *moveBackCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	w := &wayBack{moveBackCommand: c, old: old, here: m.Connect(0), there: old.Connect(0), stored: keyed.Connect(0),
-		key: keyed.AccessKey + ":" + keyed.SecretKey, clock: host.Clock}
+		key: keyed.AccessKey + ":" + keyed.SecretKey, clock: cli.Clock()}
 	queues := make([]returningQueue, len(c.Queue))
 	for i, name := range c.Queue {
 		queues[i].Name = name

@@ -54,11 +54,6 @@ func (c *moveEndCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand)
 	if (len(c.Queue) == 0) == (c.Prefix == nil) {
 		return cli.Misused("specify either queue names or --prefix")
 	}
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	connection, names := m.Connect(0), c.Queue
 	if c.Prefix != nil {
 		urls, err := connection.Queues(ctx, *c.Prefix)
@@ -82,7 +77,7 @@ func (c *moveEndCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand)
 		node.NewTasks(ctx).Each("end moves", endsAtOnce, func(first int) {
 			for i := first; i < len(names); i += endsAtOnce {
 				if !moves[i].Ended {
-					moves[i] = endMove(ctx, host.Clock, connection, names[i], c.Force)
+					moves[i] = endMove(ctx, cli.Clock(), connection, names[i], c.Force)
 				}
 			}
 		})
@@ -108,7 +103,7 @@ func (c *moveEndCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand)
 	if len(rows) == 0 {
 		rows = [][]string{{"no queue has a source"}}
 	}
-	err = cli.Show(g.Stdout, m.Output, map[string]any{"queues": moves}, nil, rows)
+	err := cli.Show(g.Stdout, m.Output, map[string]any{"queues": moves}, nil, rows)
 	if err == nil && left > 0 {
 		err = fmt.Errorf("%d of %d moves did not end. First error: %w", left, len(moves), first)
 	}

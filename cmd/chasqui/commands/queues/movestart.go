@@ -60,11 +60,6 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	exported, err := readQueues(ctx, g, old.Connect(0), c.Prefix)
 	if err != nil {
 		return err
@@ -85,7 +80,7 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	var withoutPolicy []string
 	for i := range queues {
 		q := &queues[i]
-		warnings, lacks := q.checkPolicy(&file.Queues[i], strings.HasPrefix(m.Endpoint, "https:"), host.Clock.Now())
+		warnings, lacks := q.checkPolicy(&file.Queues[i], strings.HasPrefix(m.Endpoint, "https:"), cli.Clock().Now())
 		if lacks {
 			withoutPolicy = append(withoutPolicy, q.Name)
 		}

@@ -86,11 +86,6 @@ type sourceSender struct {
 
 // Run shows the queues that have a source.
 func (c *moveStatusCommand) Run(ctx context.Context, g *cli.Global, m *MoveCommand) error {
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
 	live, connection := cli.NewLive(g.Stdout), m.Connect(0)
 	for {
 		urls, err := connection.Queues(ctx, c.Prefix)
@@ -110,7 +105,7 @@ func (c *moveStatusCommand) Run(ctx context.Context, g *cli.Global, m *MoveComma
 		if err := live.Show(moveTables(g.Stdout, queues)...); err != nil {
 			return err
 		}
-		if node.Wait(ctx, host.Clock, moveLookInterval) != nil {
+		if node.Wait(ctx, cli.Clock(), moveLookInterval) != nil {
 			return nil
 		}
 	}

@@ -38,11 +38,7 @@ type queueExport struct {
 
 // readQueues reads the queues of a service whose names begin with prefix.
 func readQueues(ctx context.Context, g *cli.Global, c *access.Connection, prefix string) (*queueExport, error) {
-	progress, err := cli.NewProgress(g, "exported")
-	if err != nil {
-		return nil, err
-	}
-	defer progress.Stop()
+	progress := cli.NewProgress(g, "exported")
 	e := &queueExport{Connection: c, progress: progress, warnings: map[string][]string{}}
 	urls, err := e.Queues(ctx, prefix)
 	if err == nil {
