@@ -232,6 +232,19 @@ func (g *Groups) targetReplica(call *rpc.Call, number uint32, header raft.RPCHea
 	return nil, nil, errNotAccepting
 }
 
+// admitMember returns the replica that a request addresses, if the request is well-formed and comes from the member
+// caller. d has read all fields of the request, among them number and caller.
+func (g *Groups) admitMember(call *rpc.Call, d *decoder, number uint32, caller string) (*Replica, error) {
+	if err := d.end(); err != nil {
+		return nil, &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()}
+	}
+	r, err := g.replica(number)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.checkPeerIsMember(call, caller)
+}
+
 // checkSender returns an error unless the caller is the member that the message names as its sender. Raft trusts that
 // name. A host that could impersonate another host, or send as a replica outside the group, could therefore make itself
 // the leader of any group.

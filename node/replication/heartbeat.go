@@ -45,12 +45,7 @@ func (h *heartbeatBatcher) wait(clock node.Clock, delay time.Duration, done <-ch
 		return
 	}
 
-	timer := clock.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-done:
-	}
+	sleep(clock, delay, done)
 	h.mu.Lock()
 	h.next = nil
 	h.mu.Unlock()

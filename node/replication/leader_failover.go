@@ -168,10 +168,5 @@ func (t *transport) staggerCampaign(voters []MemberName) {
 		turn = len(voters) // a tiebreaker should lead only if it must, so it campaigns last
 	}
 
-	timer := t.groups.host.Clock.NewTimer(campaignDelay(turn, t.cfg.HeartbeatTimeout))
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-t.closed:
-	}
+	sleep(t.groups.host.Clock, campaignDelay(turn, t.cfg.HeartbeatTimeout), t.closed)
 }

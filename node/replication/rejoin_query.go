@@ -141,16 +141,8 @@ func (g *Groups) handleMemberState(call *rpc.Call) {
 	number := d.u32()
 	callerProcess := d.u64()
 	caller := string(d.bytes())
-	if err := d.end(); err != nil {
-		call.Fail(&rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()})
-		return
-	}
-	replica, err := g.replica(number)
+	replica, err := g.admitMember(call, d, number, caller)
 	if err != nil {
-		call.Fail(err)
-		return
-	}
-	if err := replica.checkPeerIsMember(call, caller); err != nil {
 		call.Fail(err)
 		return
 	}

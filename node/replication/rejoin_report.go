@@ -48,14 +48,7 @@ func (g *Groups) handleLossReport(call *rpc.Call) {
 	caller := MemberName(d.bytes())
 	from := d.u64()
 	to := d.u64()
-	if err := d.end(); err != nil {
-		call.Fail(&rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()})
-		return
-	}
-	r, err := g.replica(number)
-	if err == nil {
-		err = r.checkPeerIsMember(call, string(caller))
-	}
+	r, err := g.admitMember(call, d, number, string(caller))
 	if err != nil {
 		call.Fail(err)
 		return

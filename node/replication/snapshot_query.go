@@ -41,14 +41,7 @@ func (g *Groups) handleQuery(call *rpc.Call) {
 	number := d.u32()
 	caller := string(d.bytes())
 	query := d.bytes()
-	if err := d.end(); err != nil {
-		call.Fail(&rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()})
-		return
-	}
-	replica, err := g.replica(number)
-	if err == nil {
-		err = replica.checkPeerIsMember(call, caller)
-	}
+	replica, err := g.admitMember(call, d, number, caller)
 	if err == nil && replica.cfg.HandleQuery == nil {
 		err = errNoSuchReplica
 	}

@@ -42,15 +42,20 @@ func (l *rateLimiter) takeAt(bytesPerSecond int64, n int, stop <-chan struct{}) 
 	l.nextAt = l.nextAt.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
 	l.mu.Unlock()
 
-	if wait <= 0 {
-		return nil
+	if wait > 0 && !sleep(l.clock, wait, stop) {
+		return errAbandoned
 	}
-	timer := l.clock.NewTimer(wait)
+	return nil
+}
+
+// sleep is node.Wait for callers that have no context. It returns false if stop is closed before d has passed.
+func sleep(clock node.Clock, d time.Duration, stop <-chan struct{}) bool {
+	timer := clock.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C():
-		return nil
+		return true
 	case <-stop:
-		return errAbandoned
+		return false
 	}
 }
