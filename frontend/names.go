@@ -92,7 +92,7 @@ func (c *caller) meansOwnAccount(segment string) bool {
 // ignored, because a proxy may add a prefix to all paths.
 func splitQueuePath(path string) (account, name string, hasAccount bool) {
 	path = strings.Trim(path, "/")
-	directory, name, hasAccount := cutLast(path, "/")
+	directory, name, hasAccount := strings.CutLast(path, "/")
 	if !hasAccount {
 		return "", path, false
 	}
@@ -103,14 +103,6 @@ func splitQueuePath(path string) (account, name string, hasAccount bool) {
 func isQueuePath(path string) bool {
 	account, _, _ := splitQueuePath(path)
 	return isAccount(account) || account == elasticMQAccount
-}
-
-// cutLast is like strings.Cut, but cuts around the last separator.
-func cutLast(text, separator string) (before, after string, found bool) {
-	if i := strings.LastIndex(text, separator); i >= 0 {
-		return text[:i], text[i+len(separator):], true
-	}
-	return text, "", false
 }
 
 // queueNameBytesMax is SQS's limit for a queue's name, suffix included.
