@@ -262,13 +262,7 @@ func (c *connection) pause(ctx context.Context, d time.Duration) {
 		return
 	}
 	c.permit.SetBusy(0)
-	timer := c.clock.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-c.evicted:
-	case <-ctx.Done():
-	}
+	node.WaitFor(ctx, c.clock, c.evicted, d)
 }
 
 // connectionKey is the context key of a request's connection.

@@ -121,12 +121,7 @@ func withMiddleware(action string, inner method, middleware extension.Middleware
 
 // serveByRoutes offers a request to each route in turn, and reports whether one has served it.
 func serveByRoutes(routes []extension.Route, w http.ResponseWriter, r *http.Request) bool {
-	for _, serve := range routes {
-		if serve(w, r) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(routes, func(serve extension.Route) bool { return serve(w, r) })
 }
 
 // apiOf returns the service API that a request in the AWS Query protocol is for, or nil for SQS. A signed request names

@@ -44,3 +44,16 @@ func Wait(ctx context.Context, clock Clock, d time.Duration) error {
 		return ctx.Err()
 	}
 }
+
+// WaitFor blocks until it receives from event, for at most d, or until ctx ends. It reports whether the event came.
+func WaitFor(ctx context.Context, clock Clock, event <-chan struct{}, d time.Duration) bool {
+	timer := clock.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-event:
+		return true
+	case <-timer.C():
+	case <-ctx.Done():
+	}
+	return false
+}

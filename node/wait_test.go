@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -41,4 +42,20 @@ func TestWorkWithOtherIntervalsIsDueAtOtherTimes(t *testing.T) {
 	for i := range turns[1:] {
 		require.Greater(t, turns[i+1].Sub(turns[i]), 10*time.Millisecond)
 	}
+}
+
+func TestWaitForEndsWithTheEventTheTimeOrTheContext(t *testing.T) {
+	clock := nodetest.RealHost(t).Clock
+	synctest.Test(t, func(t *testing.T) {
+		start, event := time.Now(), make(chan struct{})
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		require.False(t, node.WaitFor(ctx, clock, event, time.Second))
+		require.Equal(t, time.Second, time.Since(start))
+
+		time.AfterFunc(time.Second, func() { event <- struct{}{} })
+		require.True(t, node.WaitFor(ctx, clock, event, time.Hour))
+		require.False(t, node.WaitFor(ctx, clock, event, time.Hour))
+		require.Equal(t, 3*time.Second, time.Since(start))
+	})
 }

@@ -359,14 +359,13 @@ func (q *contents) unhide(nowMs int64) {
 }
 
 // has reports whether a message of a boot is stored.
-func (m *machine) has(b Boot) (found bool) {
+func (m *machine) has(b Boot) bool {
 	for _, q := range m.queues {
-		q.messages.AscendGreaterOrEqual(message{dot: dotOf(b, 0)}, func(first message) bool {
-			found = found || first.dot.boot() == b
-			return false
-		})
+		if first, ok := q.messages.FirstFrom(message{dot: dotOf(b, 0)}); ok && first.dot.boot() == b {
+			return true
+		}
 	}
-	return found
+	return false
 }
 
 // endOf returns when the next boot of a boot's host began, 0 if there is none.

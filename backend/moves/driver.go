@@ -131,7 +131,7 @@ type batchOutcome struct {
 func (d *Driver) run(ctx context.Context) {
 	pause := idleInterval
 	for {
-		d.wake.WaitAtMost(ctx, d.cfg.Host.Clock, pause)
+		node.WaitFor(ctx, d.cfg.Host.Clock, d.wake, pause)
 		if ctx.Err() != nil {
 			return
 		}

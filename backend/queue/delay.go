@@ -66,14 +66,7 @@ func (p *partition) latestResident() (message, bool) {
 	if last, ok := p.messages.Max(); !ok || !last.deferred() {
 		return last, ok
 	}
-	var latest message
-	found := false
-	p.messages.DescendLessThan(message{seq: deferredSeqBit}, func(m message) bool {
-		latest = m
-		found = true
-		return false
-	})
-	return latest, found
+	return p.messages.LastBefore(message{seq: deferredSeqBit})
 }
 
 // countDeferred corrects the counts of a look-ahead, which predicts the partition's state at l.nowMs (lookahead.go). So

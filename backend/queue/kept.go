@@ -113,10 +113,7 @@ func (k *keptList) segmentAt(offset int64) (found segment, ok bool) {
 	if offset >= k.closedEnd {
 		found = k.active
 	} else {
-		k.closed.DescendLessThan(segment{position: keptPositionBit | (offset + 1)}, func(seg segment) bool {
-			found = seg
-			return false
-		})
+		found, _ = k.closed.LastBefore(segment{position: keptPositionBit | (offset + 1)})
 	}
 	return found, found.messages > 0 && offset < k.offsetOf(&found)+int64(found.recordCount())
 }

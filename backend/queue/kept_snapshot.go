@@ -63,11 +63,10 @@ func (p *partitionState) readKept(scratch *partition, part *CapturedPart, from i
 	}
 	scratch.kept = k
 	seg := k.active
-	k.closed.AscendGreaterOrEqual(segment{position: from}, func(closed segment) bool {
+	if closed, ok := k.closed.FirstFrom(segment{position: from}); ok {
 		seg = closed
 		part.Next = &CaptureCursor{Spilled: true, At: closed.position + 1}
-		return false
-	})
+	}
 	records := seg.records
 	if records == nil && seg.messages > 0 {
 		var err error

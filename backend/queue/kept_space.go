@@ -178,11 +178,10 @@ func (k *keptList) segmentAfter(seg *segment) (next segment, ok bool) {
 	if seg.isActive() {
 		return segment{}, false
 	}
-	next = k.active
-	k.closed.AscendGreaterOrEqual(segment{position: seg.position + 1}, func(closed segment) bool {
-		next = closed
-		return false
-	})
+	next, ok = k.closed.FirstFrom(segment{position: seg.position + 1})
+	if !ok {
+		next = k.active
+	}
 	return next, next.messages > 0
 }
 

@@ -56,10 +56,9 @@ func (s *State) NextEvent(id PartitionID, nowMs int64) (int64, bool) {
 	}
 
 	nextMs := int64(math.MaxInt64)
-	p.hidden.AscendGreaterOrEqual(timeKey{visibleAtMs: nowMs + 1}, func(key timeKey) bool {
+	if key, ok := p.hidden.FirstFrom(timeKey{visibleAtMs: nowMs + 1}); ok {
 		nextMs = key.visibleAtMs
-		return false
-	})
+	}
 	if p.settings.FIFO {
 		// The expiry of a group's first message unlocks the group. The oldest unexpired message is the next to expire.
 		for oldest := range p.messages.Ascend {

@@ -134,13 +134,8 @@ func (t *tiers) segmentFrom(from int64) (list *segmentList, found segment, next 
 		if l == nil {
 			continue
 		}
-		l.closed.AscendGreaterOrEqual(segment{position: from}, func(seg segment) bool {
-			found = seg
-			next = &CaptureCursor{Spilled: true, At: seg.position + 1}
-			return false
-		})
-		if next != nil {
-			return l, found, next
+		if seg, ok := l.closed.FirstFrom(segment{position: from}); ok {
+			return l, seg, &CaptureCursor{Spilled: true, At: seg.position + 1}
 		}
 		// The main backlog has no more closed segments, so its active segment is next. That one has no position, so the
 		// cursor continues with the delayed segments.

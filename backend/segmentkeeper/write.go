@@ -165,14 +165,9 @@ func (k *Keeper) releaseRecords(written []queue.Segment) {
 
 // linger waits for storeLinger. It returns earlier if a full batch of segments is waiting, or if memory is short.
 func (k *Keeper) linger(ctx context.Context) {
-	timer := k.host.Clock.NewTimer(storeLinger)
-	defer timer.Stop()
+	end := k.host.Clock.Now().Add(storeLinger)
 	for k.closedBytes.Load() < storeBatchBytes && !k.budget.Load().Short() {
-		select {
-		case <-k.storeWake:
-		case <-timer.C():
-			return
-		case <-ctx.Done():
+		if !node.WaitFor(ctx, k.host.Clock, k.storeWake, end.Sub(k.host.Clock.Now())) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
+	"chasqui/node"
 	"chasqui/node/msgpack"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -65,7 +66,7 @@ func (s *Server) replyWithBodies(call *rpc.Call, target *slot.Slot, result *queu
 		if len(encoded) > 0 { // the usual case, which needs no timer
 			return
 		}
-		encoded.WaitAtMost(ctx, s.host.Clock, replyWaitMax)
+		node.WaitFor(ctx, s.host.Clock, encoded, replyWaitMax)
 	})
 	if !started {
 		fail(replication.ErrClosed)

@@ -90,12 +90,7 @@ func (s *Server) slotTotals() *slot.Counts {
 	counting := m.counting
 	m.mu.Unlock()
 	if counting != nil {
-		timer := clock.NewTimer(countTimeout)
-		defer timer.Stop()
-		select {
-		case <-counting:
-		case <-timer.C():
-		}
+		node.WaitFor(context.Background(), clock, counting, countTimeout)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -22,7 +22,7 @@ const expiriesPerRound = 64
 // It also runs when a gap has opened (expiry_gap.go).
 func (s *Slot) runExpiry(ctx context.Context) {
 	for {
-		s.expiryWake.WaitAtMost(ctx, s.host.Clock, expiryInterval)
+		node.WaitFor(ctx, s.host.Clock, s.expiryWake, expiryInterval)
 		if ctx.Err() != nil {
 			return
 		}

@@ -87,13 +87,7 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 		return backend.Progress{}, replication.ErrNotLeader
 	}
 	out := s.migrations.start(m)
-	timer := s.host.Clock.NewTimer(progressWait)
-	defer timer.Stop()
-	select {
-	case <-out.ended:
-	case <-timer.C():
-	case <-ctx.Done():
-	}
+	node.WaitFor(ctx, s.host.Clock, out.ended, progressWait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return out.progress, out.err

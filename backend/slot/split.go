@@ -55,19 +55,14 @@ func (s *Slot) PrepareSplit(ctx context.Context, id queue.PartitionID,
 	task := s.splits.startTask(id)
 	s.mu.Unlock()
 
-	timer := s.host.Clock.NewTimer(progressWait)
-	defer timer.Stop()
-	select {
-	case <-task.ended:
-		if errors.Is(task.err, segmentstore.ErrMissing) {
-			return backend.SplitProgress{Blocker: "some of its messages are damaged or missing on all reachable hosts"}, nil
-		}
-		if task.err != nil {
-			return backend.SplitProgress{}, task.err
-		}
-	case <-timer.C():
-	case <-ctx.Done():
+	hasEnded := node.WaitFor(ctx, s.host.Clock, task.ended, progressWait)
+	switch {
+	case !hasEnded && ctx.Err() != nil:
 		return backend.SplitProgress{}, ctx.Err()
+	case hasEnded && errors.Is(task.err, segmentstore.ErrMissing):
+		return backend.SplitProgress{Blocker: "some of its messages are damaged or missing on all reachable hosts"}, nil
+	case hasEnded && task.err != nil:
+		return backend.SplitProgress{}, task.err
 	}
 	return s.splits.progress(id), nil
 }

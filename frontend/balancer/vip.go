@@ -183,18 +183,12 @@ func (v *vip) run(ctx context.Context) {
 // waitForNextRound waits for d, or until ctx ends. If the peer releases the address meanwhile, it acts at once, because
 // clients would otherwise reach no balancer for most of a round.
 func (v *vip) waitForNextRound(ctx context.Context, d time.Duration) error {
-	timer := v.b.host.Clock.NewTimer(d)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C():
-			return nil
-		case <-v.peerReleased:
-			v.applyDecision()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	clock := v.b.host.Clock
+	end := clock.Now().Add(d)
+	for node.WaitFor(ctx, clock, v.peerReleased, end.Sub(clock.Now())) {
+		v.applyDecision()
 	}
+	return ctx.Err()
 }
 
 // applyDecision takes, keeps or releases the virtual IP, as decide says. If there is a reason not to hold it, it

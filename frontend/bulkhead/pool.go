@@ -1,6 +1,7 @@
 package bulkhead
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -59,16 +60,10 @@ func (p *Pool) Acquire(ctx context.Context) error {
 	if granted == nil { // the request has its permit, or was rejected
 		return err
 	}
-	timer := p.clock.NewTimer(p.timeout)
-	defer timer.Stop()
-	select {
-	case <-granted:
+	if node.WaitFor(ctx, p.clock, granted, p.timeout) {
 		return nil
-	case <-timer.C():
-		err = ErrFull
-	case <-ctx.Done():
-		err = context.Cause(ctx)
 	}
+	err = cmp.Or(context.Cause(ctx), ErrFull)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

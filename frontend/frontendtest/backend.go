@@ -134,15 +134,9 @@ func (w *World) Wait(ctx context.Context, slot uint16, id queue.PartitionID, ver
 		if timed {
 			left = min(left, time.Duration(next-now)*time.Millisecond)
 		}
-		timer := w.Host.Clock.NewTimer(left)
-		select {
-		case <-changed:
-		case <-timer.C():
-		case <-ctx.Done():
-			timer.Stop()
+		if !node.WaitFor(ctx, w.Host.Clock, changed, left) && ctx.Err() != nil {
 			return false, nil
 		}
-		timer.Stop()
 	}
 }
 

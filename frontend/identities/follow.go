@@ -45,16 +45,10 @@ func (s *Set) follow(ctx context.Context) {
 
 // pause waits until the next request for changes is due.
 func (s *Set) pause(ctx context.Context) error {
-	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, interval))
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-s.awaited:
+	if node.WaitFor(ctx, s.host.Clock, s.awaited, node.UntilAligned(s.host.Clock, interval)) {
 		return node.WaitAligned(ctx, s.host.Clock, renewInterval)
 	}
+	return ctx.Err()
 }
 
 // update asks until there are no more changes.

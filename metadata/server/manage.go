@@ -17,16 +17,12 @@ import (
 // the host is the leader. It does no harm if two hosts believe that they are the leader, because all decisions go
 // through the catalog's Raft log.
 func (s *Server) manage(ctx context.Context) {
-	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
-	defer timer.Stop()
 	leader := newLeaderState(s)
 	for {
 		s.refreshProblems(s.host.Clock.Now())
-		select {
-		case <-ctx.Done():
+		node.WaitFor(ctx, s.host.Clock, s.wake, node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
+		if ctx.Err() != nil {
 			return
-		case <-s.wake:
-		case <-timer.C():
 		}
 
 		// Every host calls startShards and raiseLevel. startShards starts this host's replicas of the catalog's shards,
@@ -46,7 +42,6 @@ func (s *Server) manage(ctx context.Context) {
 		} else {
 			leader = newLeaderState(s)
 		}
-		timer.Reset(node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
 	}
 }
 

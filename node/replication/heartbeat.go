@@ -45,7 +45,7 @@ func (h *heartbeatBatcher) wait(clock node.Clock, delay time.Duration, done <-ch
 		return
 	}
 
-	sleep(clock, delay, done)
+	node.WaitFor(context.Background(), clock, done, delay)
 	h.mu.Lock()
 	h.next = nil
 	h.mu.Unlock()

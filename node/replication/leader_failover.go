@@ -168,5 +168,5 @@ func (t *transport) staggerCampaign(voters []MemberName) {
 		turn = len(voters) // a tiebreaker should lead only if it must, so it campaigns last
 	}
 
-	sleep(t.groups.host.Clock, campaignDelay(turn, t.cfg.HeartbeatTimeout), t.closed)
+	node.WaitFor(context.Background(), t.groups.host.Clock, t.closed, campaignDelay(turn, t.cfg.HeartbeatTimeout))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"chasqui/node"
 	"chasqui/node/wal"
 )
 
@@ -217,16 +218,9 @@ func (r *Replica) awaitPrevious(ctx context.Context, req *raft.AppendEntriesRequ
 	if appended == nil {
 		return
 	}
-	timer := r.groups.host.Clock.NewTimer(predecessorWait)
-	defer timer.Stop()
-	for appended != nil {
-		select {
-		case <-appended:
-			appended = r.logs.appendSignal(req.PrevLogEntry)
-		case <-timer.C():
-			return
-		case <-ctx.Done():
-			return
-		}
+	clock := r.groups.host.Clock
+	end := clock.Now().Add(predecessorWait)
+	for appended != nil && node.WaitFor(ctx, clock, appended, end.Sub(clock.Now())) {
+		appended = r.logs.appendSignal(req.PrevLogEntry)
 	}
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -42,20 +43,8 @@ func (l *rateLimiter) takeAt(bytesPerSecond int64, n int, stop <-chan struct{}) 
 	l.nextAt = l.nextAt.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
 	l.mu.Unlock()
 
-	if wait > 0 && !sleep(l.clock, wait, stop) {
+	if wait > 0 && node.WaitFor(context.Background(), l.clock, stop, wait) {
 		return errAbandoned
 	}
 	return nil
-}
-
-// sleep is node.Wait for callers that have no context. It returns false if stop is closed before d has passed.
-func sleep(clock node.Clock, d time.Duration, stop <-chan struct{}) bool {
-	timer := clock.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-stop:
-		return false
-	}
 }

@@ -83,11 +83,11 @@ func (c *card) dispatch(e abi.Event) {
 	switch e.Kind {
 	case abi.EventReadable:
 		if conn := c.connections[e.ID]; conn != nil {
-			conn.reading.poke()
+			conn.reading.wake.Notify()
 		}
 	case abi.EventWritable:
 		if conn := c.connections[e.ID]; conn != nil {
-			conn.writing.poke()
+			conn.writing.wake.Notify()
 		}
 	case abi.EventDisk:
 		if o := c.operations[e.ID]; o != nil {

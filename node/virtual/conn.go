@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"chasqui/node/virtual/abi"
+	"chasqui/node/wakeup"
 )
 
 // conn is a connection. Besides what net.Conn promises it has CloseWrite, as TCP has.
@@ -30,7 +31,7 @@ var _ net.Conn = (*conn)(nil)
 // side is the state that reads and writes each have of their own.
 type side struct {
 	turn sync.Mutex    // held by the call that may move bytes; others wait for it
-	wake chan struct{} // has room for one: the call that holds turn looks again
+	wake wakeup.Signal // the call that holds turn looks again
 
 	// card.mu guards these.
 	deadline time.Time   // zero: none
@@ -42,8 +43,8 @@ type side struct {
 // newConn returns a connection that events find from now on. mu is held.
 func (c *card) newConn(id uint32) *conn {
 	conn := &conn{card: c, id: id}
-	conn.reading.wake = make(chan struct{}, 1)
-	conn.writing.wake = make(chan struct{}, 1)
+	conn.reading.wake = wakeup.New()
+	conn.writing.wake = wakeup.New()
 	c.connections[id] = conn
 	return conn
 }
@@ -54,14 +55,6 @@ func (c *conn) learnAddresses() (err error) {
 		c.remote, err = addressOf(c.id, abi.AddressRemote)
 	}
 	return err
-}
-
-// poke lets a waiting call look again.
-func (s *side) poke() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
 }
 
 // failure returns why a call cannot go on, if there is a reason. card.mu is held.
@@ -171,7 +164,7 @@ func (c *conn) Close() error {
 		if s.timer != nil {
 			s.timer.Stop()
 		}
-		s.poke()
+		s.wake.Notify()
 	}
 	if result := netClose(c.id); result < 0 {
 		return c.opError("close", errorOf(result))
@@ -220,7 +213,7 @@ func (c *conn) watch(s *side) {
 	switch {
 	case left <= 0:
 		s.expired = true
-		s.poke()
+		s.wake.Notify()
 		return
 	case !s.fires.IsZero() && !s.deadline.Before(s.fires):
 		return

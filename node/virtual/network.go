@@ -12,6 +12,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/virtual/abi"
+	"chasqui/node/wakeup"
 )
 
 const (
@@ -39,7 +40,7 @@ func (n network) Listen(address string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", address, err)
 	}
-	l := &listener{card: n.card, id: uint32(id), address: bound, wake: make(chan struct{}, 1)}
+	l := &listener{card: n.card, id: uint32(id), address: bound, wake: wakeup.New()}
 	n.card.listeners[l.id] = l
 	return l, nil
 }
@@ -144,7 +145,7 @@ type listener struct {
 	card    *card
 	id      uint32
 	address net.Addr
-	wake    chan struct{} // has room for one: there may be a connection; closed with the listener
+	wake    wakeup.Signal // there may be a connection; closed with the listener
 
 	// card.mu guards these.
 	backlog []uint32 // connections that were not accepted yet
@@ -161,14 +162,7 @@ func (c *card) accepted(listener, connection uint32) {
 		return
 	}
 	l.backlog = append(l.backlog, connection)
-	l.poke()
-}
-
-func (l *listener) poke() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Notify()
 }
 
 // Accept waits for a connection.
@@ -198,7 +192,7 @@ func (l *listener) take() (*conn, error) {
 	}
 	c := l.card.newConn(l.backlog[0])
 	if l.backlog = l.backlog[1:]; len(l.backlog) > 0 {
-		l.poke() // another Accept may wait
+		l.wake.Notify() // another Accept may wait
 	}
 	return c, c.learnAddresses()
 }

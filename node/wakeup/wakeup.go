@@ -1,15 +1,10 @@
 // Package wakeup wakes a background task when it may have work.
 package wakeup
 
-import (
-	"context"
-	"time"
-
-	"chasqui/node"
-)
+import "context"
 
 // Signal wakes one task. Notifications that arrive while the task is busy count as one, and none is lost. A task that
-// also waits for other events receives from the Signal in a select.
+// also waits for other events receives from the Signal in a select, or with node.WaitFor.
 type Signal chan struct{}
 
 // New returns a Signal without a pending notification.
@@ -30,16 +25,5 @@ func (s Signal) Wait(ctx context.Context) bool {
 		return true
 	case <-ctx.Done():
 		return false
-	}
-}
-
-// WaitAtMost blocks until the next notification, until some time has passed, or until ctx ends.
-func (s Signal) WaitAtMost(ctx context.Context, clock node.Clock, most time.Duration) {
-	timer := clock.NewTimer(most)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-s:
-	case <-ctx.Done():
 	}
 }

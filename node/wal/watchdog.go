@@ -88,21 +88,13 @@ func (m *diskMonitor) checkDeadline() error {
 // not mistake the pause for a hung disk.
 func watchdog(ctx context.Context, j *Journal, monitors ...*diskMonitor) {
 	interval := max(j.cfg.WriteDeadline/ticksPerDeadline, time.Millisecond)
-	// UntilAligned aligns the ticks with other periodic work of the same interval, to save wakeups.
-	timer := j.host.Clock.NewTimer(node.UntilAligned(j.host.Clock, interval))
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			return
-		}
+	// The ticks are aligned with other periodic work of the same interval, to save wakeups.
+	for node.WaitAligned(ctx, j.host.Clock, interval) == nil {
 		for _, m := range monitors {
 			if err := m.checkDeadline(); err != nil {
 				j.poison(err)
 				return
 			}
 		}
-		timer.Reset(node.UntilAligned(j.host.Clock, interval))
 	}
 }

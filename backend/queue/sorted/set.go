@@ -411,6 +411,15 @@ func (s *Set[T]) AscendGreaterOrEqual(x T, visit func(T) bool) {
 	})
 }
 
+// FirstFrom returns the first value that does not come before x.
+func (s *Set[T]) FirstFrom(x T) (first T, ok bool) {
+	s.AscendGreaterOrEqual(x, func(value T) bool {
+		first, ok = value, true
+		return false
+	})
+	return first, ok
+}
+
 // AscendLessThan is like Ascend, but ends before the first value that does not come before x.
 func (s *Set[T]) AscendLessThan(x T, visit func(T) bool) {
 	s.ascendPages(s.firstPage(), func(p *page[T]) bool {
@@ -433,6 +442,15 @@ func (s *Set[T]) Descend(visit func(T) bool) {
 		}
 		return true
 	})
+}
+
+// LastBefore returns the last value that comes before x.
+func (s *Set[T]) LastBefore(x T) (last T, ok bool) {
+	s.DescendLessThan(x, func(value T) bool {
+		last, ok = value, true
+		return false
+	})
+	return last, ok
 }
 
 // DescendLessThan is like Descend, but begins with the last value that comes before x.

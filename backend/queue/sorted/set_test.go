@@ -109,8 +109,18 @@ func (c checked) do(op, key, content int) {
 		type visitor = func(value) bool
 		c.equal(collect(func(visit visitor) { c.ref.AscendGreaterOrEqual(v, visit) }),
 			collect(func(visit visitor) { c.set.AscendGreaterOrEqual(v, visit) }))
-		c.equal(collect(func(visit visitor) { c.ref.AscendLessThan(v, visit) }),
-			collect(func(visit visitor) { c.set.AscendLessThan(v, visit) }))
+		before := collect(func(visit visitor) { c.ref.AscendLessThan(v, visit) })
+		c.equal(before, collect(func(visit visitor) { c.set.AscendLessThan(v, visit) }))
+
+		var neighbours []value
+		if last, ok := c.set.LastBefore(v); ok {
+			neighbours = append(neighbours, last)
+		}
+		if first, ok := c.set.FirstFrom(v); ok {
+			neighbours = append(neighbours, first)
+		}
+		all := collect(c.ref.Ascend)
+		c.equal(all[max(0, len(before)-1):min(len(all), len(before)+1)], neighbours)
 	case 8:
 		v.key = min(v.key, c.ref.Len()/4) // seldom all
 		for {

@@ -131,13 +131,8 @@ func saved(made *backup.TakeResult, place string) string {
 
 // runDated makes a dated backup, if one is due.
 func (c *backupCommand) runDated(g *cli.Global) error {
-	host, err := cli.OpenHost(g, "console", "")
-	if err != nil {
-		return err
-	}
-	defer host.Tasks.Stop()
-	d := destination{global: g, guard: backup.NewGuard(host.Clock), to: c.To, data: c.Data}
-	_, err = backup.Guarded(host.Tasks.Context(), d.guard, func() (struct{}, error) {
+	d := destination{global: g, guard: backup.NewGuard(cli.Clock()), to: c.To, data: c.Data}
+	_, err := backup.Guarded(context.Background(), d.guard, func() (struct{}, error) {
 		return struct{}{}, checkDestination(g, d.to, d.data)
 	})
 	if err != nil && !errors.Is(err, backup.ErrHung) { // a hung destination must still be reported to the cluster

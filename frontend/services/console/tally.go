@@ -77,13 +77,7 @@ func (t *tallies) latest(c *Console, q *pageRequest) (*numbers, error) {
 	done := one.done
 	t.mu.Unlock()
 	if done != nil {
-		patience := c.host.Clock.NewTimer(countPatience)
-		defer patience.Stop()
-		select {
-		case <-done:
-		case <-patience.C():
-		case <-q.r.Context().Done():
-		}
+		node.WaitFor(q.r.Context(), c.host.Clock, done, countPatience)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 )
 
 // A queue has one receive in flight at a time, and each receive and each delete is a Raft commit. A fast server would
@@ -20,20 +21,14 @@ func (q *queue) awaitBatch(ctx context.Context, to route) {
 	if !q.backlogged || to.plan.BatchSize > 0 { // then each request has a batch
 		return
 	}
-	timer := q.host.Clock.NewTimer(gatherTime)
-	defer timer.Stop()
+	clock := q.host.Clock
+	end := clock.Now().Add(gatherTime)
 	for {
 		q.mu.Lock()
 		busy := q.pace.busy
 		q.mu.Unlock()
-		if busy == 0 || to.Record.Attributes.PushConcurrency-busy >= batchMax {
-			return
-		}
-		select {
-		case <-q.ended:
-		case <-timer.C():
-			return
-		case <-ctx.Done():
+		mayBeginBatch := busy == 0 || to.Record.Attributes.PushConcurrency-busy >= batchMax
+		if mayBeginBatch || !node.WaitFor(ctx, clock, q.ended, end.Sub(clock.Now())) {
 			return
 		}
 	}
@@ -67,12 +62,7 @@ func (q *queue) deleteTogether(ctx context.Context, handles []string, until time
 	if !isFirst {
 		return
 	}
-	timer := q.host.Clock.NewTimer(gatherTime)
-	select {
-	case <-d.complete:
-	case <-timer.C():
-	}
-	timer.Stop()
+	node.WaitFor(context.WithoutCancel(ctx), q.host.Clock, d.complete, gatherTime)
 	q.mu.Lock()
 	if q.deleting == d {
 		q.deleting = nil

@@ -109,18 +109,12 @@ func (m *memory) give(by holder, bytes int) {
 
 // drain waits until no message is held, or until the time is over.
 func (m *memory) drain(clock node.Clock, most time.Duration) {
-	timer := clock.NewTimer(most)
-	defer timer.Stop()
+	end := clock.Now().Add(most)
 	for {
 		m.mu.Lock()
 		held, freed := m.held, m.freed
 		m.mu.Unlock()
-		if held == 0 {
-			return
-		}
-		select {
-		case <-freed:
-		case <-timer.C():
+		if held == 0 || !node.WaitFor(context.Background(), clock, freed, end.Sub(clock.Now())) {
 			return
 		}
 	}

@@ -298,7 +298,7 @@ func (q *queue) awaitFree(ctx context.Context, to route) (int, error) {
 	free, wait, proven := q.freeRequests(to)
 	if free <= 0 {
 		if !q.overdue {
-			q.ended.WaitAtMost(ctx, q.host.Clock, cmp.Or(wait, awaitTime)) // and then look at the settings again
+			node.WaitFor(ctx, q.host.Clock, q.ended, cmp.Or(wait, awaitTime)) // and then look at the settings again
 		}
 		return 0, nil
 	}

@@ -52,7 +52,7 @@ func (q *queue) watchFailed(ctx context.Context) {
 		if found || err != nil {
 			_ = node.Wait(ctx, q.host.Clock, failedInterval) // the next pass notices the end of ctx
 		} else {
-			q.failed.WaitAtMost(ctx, q.host.Clock, noFailedInterval)
+			node.WaitFor(ctx, q.host.Clock, q.failed, noFailedInterval)
 		}
 	}
 }

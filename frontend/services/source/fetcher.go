@@ -201,7 +201,7 @@ func (s *fetchLoop) waitForWork(ctx context.Context) {
 	if s.record.FIFO {
 		wait = markerInterval
 	}
-	s.receiveDone.WaitAtMost(ctx, s.Host.Clock, wait)
+	node.WaitFor(ctx, s.Host.Clock, s.receiveDone, wait)
 }
 
 // errNoKey is reported for a queue that has a source but no access key for it.

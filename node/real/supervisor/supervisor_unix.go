@@ -265,12 +265,8 @@ func (s *Supervisor) StopChild(name string) error {
 	if err := s.signal(running, syscall.SIGTERM); err != nil {
 		return fmt.Errorf("stop %s: %w", name, err)
 	}
-	timer := s.host.Clock.NewTimer(s.cfg.StopTimeout)
-	defer timer.Stop()
-	select {
-	case <-running.done:
+	if node.WaitFor(context.Background(), s.host.Clock, running.done, s.cfg.StopTimeout) {
 		return nil
-	case <-timer.C():
 	}
 	s.host.Log.Warn("a child process does not stop: killing it", "child", name, "waited", s.cfg.StopTimeout)
 	if err := s.signal(running, syscall.SIGKILL); err != nil {

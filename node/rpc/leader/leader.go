@@ -216,16 +216,8 @@ func (s *Search) backOff(ctx context.Context) error {
 	// Half of the pause is random, so that the clients do not all retry at the same moment.
 	half := pause / 2
 	jitter := time.Duration(s.group.Host.Random.Uint64() % uint64(half+1))
-	timer := s.group.Host.Clock.NewTimer(half + jitter)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return nil
-	case <-found:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	node.WaitFor(ctx, s.group.Host.Clock, found, half+jitter)
+	return context.Cause(ctx)
 }
 
 // beginPause returns a channel that is closed when a leader is known again. If mayPoll is true and the group has no
