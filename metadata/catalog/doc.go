@@ -71,6 +71,7 @@
 //	hoststate.go        draining and removing hosts
 //	slot.go             the replicas of a slot, and membership changes
 //	snapshot.go         the snapshot format
+//	trees.go            iterators over B-trees
 //	replay.go           the level, and the rules of earlier levels
 //
 // The files of a feature share a prefix:
