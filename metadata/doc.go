@@ -90,6 +90,7 @@
 // Further requests:
 //
 //	records.go        lists of queues and subscriptions
+//	pages.go          reading lists to their end
 //	migrations.go     moving and adding partitions
 //	identities.go     accounts, users and access keys
 //	datakeys.go       the keys that encrypt messages

@@ -31,7 +31,7 @@
 //
 // Related packages are sim/outcome and sim/report (results), sim/bugs (planted bugs that must be found), sim/selfcheck
 // (hosts that check themselves), sim/knobs (smaller limits), sim/spills (why messages move to disk), sim/reach (code
-// coverage) and sim/teaching (tour, lessons, playground and choices).
+// coverage) and sim/teaching (tour, lessons, playground and experiments).
 //
 // Reading order: scenario/scenario.go, phases.go, internal/harness, internal/workloads/table.go, and then any workload.
 // The package comments of internal/workloads and internal/faults say how to add a workload, a checker or a fault.

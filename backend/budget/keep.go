@@ -14,9 +14,8 @@ import (
 // in memory are its window. If all message groups in the window are locked, the partition searches: it reloads more
 // headers to find an unlocked group.
 //
-// Each queue has a share of three pools (limits.go): WaitingBytes for waiting messages, one for keeping messages that
-// consumers may not need soon, and one for draining, which means reloading for consumers. The rules get stricter as the
-// queue exceeds these shares:
+// A queue has a share of WaitingBytes, of the pool for keeping (messages that consumers may not need soon), and of the
+// pool for draining (reloading for consumers). The rules get stricter as it exceeds these shares (limits.go):
 //
 //	the queue is                          its partition keeps               and reloads
 //	within its share of WaitingBytes      everything                        two segments ahead, and for a search

@@ -138,8 +138,8 @@ var resultForms = forms{
 	{10, withAll},
 }
 
-// neededSections returns the sections for which a result has data. Releases wrote HeldMs before Lateness even if it
-// was 0.
+// neededSections returns the sections for which a result has data. A result with Lateness also needs HeldMs, even if
+// that is 0, because earlier releases wrote it so.
 func (res *Result) neededSections() sections {
 	return withTasks.when(len(res.Tasks) > 0) |
 		withKeys.when(len(res.MissingKeys) > 0) |

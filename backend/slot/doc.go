@@ -36,7 +36,7 @@
 //	moves           transfers messages to other queues
 //
 // Spills, migrations and splits need much more of the state, so their parts are types in this package. All parts share
-// the slot's lock.
+// the slot's lock. Package applylog writes the lines for audits, and stoppedslot reads the data of a stopped host.
 //
 // # The core
 //

@@ -136,8 +136,7 @@ func (s *Stock) until(q *trackedQueue, action string, request, answer any) (doub
 
 // create makes a queue. settings are names and values by turns.
 func (s *Stock) create(name string, settings ...string) (url string) {
-	attributes := pairs(settings)
-	attributes["MessageRetentionPeriod"] = trackedRetention
+	attributes := pairs(append([]string{"MessageRetentionPeriod", trackedRetention}, settings...))
 	var created createAnswer
 	s.until(nil, "CreateQueue", createRequest{QueueName: s.prefix + name, Attributes: attributes}, &created)
 	return created.QueueURL

@@ -47,7 +47,7 @@ type queue struct {
 	sealAt     time.Time // when sealSecrets may try again
 	overdue    bool      // the last messages were about to expire (shed.go)
 	backlogged bool      // the last receive got the whole batch that it asked for (backlog.go)
-	rehearsals int       // how many more receives with messages a trial read must precede; see rehearse
+	rehearsals int       // how many more receives must follow a trial read (rehearse); empty ones do not count
 
 	mu           sync.Mutex // guards the fields below
 	pace         pace
@@ -85,8 +85,8 @@ func (r route) visibility() time.Duration {
 	return cmp.Or(r.plan.Visibility, time.Duration(r.Record.Attributes.VisibilityTimeout)*time.Second)
 }
 
-// run receives messages and has them pushed, until ctx ends. Only receiveCtx cancels a receive in flight, because that
-// raises the receive counts of its messages even if they never arrive here.
+// run receives messages and has them pushed, until ctx ends. A receive in flight continues until receiveCtx ends,
+// because it raises the receive counts of its messages even if its response is discarded.
 func (q *queue) run(ctx, receiveCtx context.Context) {
 	defer func() {
 		q.mu.Lock()

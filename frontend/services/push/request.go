@@ -169,9 +169,9 @@ func (r *Request) fits(latest *catalog.Queue) bool {
 	return sameDestination && len(r.Messages) <= max(1, r.sink.Plan(latest).BatchSize)
 }
 
-// keepOnlyInDoubt keeps the messages of a paused queue whose delivery must be finished, because the destination may not
-// deduplicate them after the pause. The others go back: their receives do not count. If no message is in doubt, it does
-// nothing, and returns false.
+// keepOnlyInDoubt is for a paused queue. It keeps holding the messages that may have arrived, because the destination
+// may no longer deduplicate them after the pause. It returns the others to the queue. If none is in doubt, it does
+// nothing and returns false.
 func (r *Request) keepOnlyInDoubt(ctx context.Context) bool {
 	if !slices.ContainsFunc(r.outcomes, func(o Outcome) bool { return o.Status == InDoubt }) {
 		return false

@@ -137,6 +137,7 @@ func (s *Service) sendOrEnqueue(
 	if isQueue {
 		g = s.subscriberGuarantee(quick, sub)
 	}
+	// Some subscriptions drop their messages while their queue is missing (gone.go), instead of storing them.
 	isGone := g.missing && sub.dropsIfGone != (metadata.QueueKey{})
 	if isGone {
 		t.audience.outdated.Store(true)

@@ -57,7 +57,8 @@ func (s *Service) Deliver(ctx context.Context, r *push.Request) push.Result {
 }
 
 // countsAgainstDuty reports whether the cause of an outcome may make this frontend decline its duty. The responses of a
-// server and throttling would be the same at every frontend. Failures to connect are left to the probes.
+// server and throttling would be the same at every frontend. IsFrontendFault selects the failures
+// to reach a server, which are left to the probes.
 func countsAgainstDuty(outcome push.Outcome) bool {
 	_, ofServer := errors.AsType[*push.ApplicationError](outcome.Cause)
 	return !ofServer && outcome.Status != push.Throttled && !push.IsFrontendFault(outcome.Cause)

@@ -54,7 +54,7 @@ func (d *deck) fill(parts []part) {
 		part := &parts[i]
 		for k, f := range part.functions {
 			changesProcess := i > 0 && k == 0 && part.Role != parts[i-1].Role
-			// Writing a card marks the cards that it links to, so no call has led to an unmarked card.
+			// If no earlier card links to f, the message reached f without a call, for example through a channel.
 			isHandedOver := changesProcess || !d.cards[f].isLinked
 			if isHandedOver && previous != nil && d.baseline == "" {
 				next := "<i>continues in</i> " + d.link(f, f.shortName())
