@@ -25,7 +25,7 @@ import (
 // open are the folders and files that may touch the machine. They implement it, run experiments on it from outside, or
 // are clients of the product.
 var open = []string{
-	"node/real", "node/virtual", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "chaos", "examples",
+	"node/real", "node/virtual", "node/goclock", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "chaos", "examples",
 	"frontend/frontendtest", "frontend/services/servicetest", "cmd/chasqui/drill", // only tests import them
 	"cmd/chasqui/examiner", "cmd/chasqui/testrun", // run the tests of users
 	"cmd/chasqui/cpu/cores.go", "cmd/chasqui/cpu/sweep.go", "cmd/chasqui/cpu/heap.go", // tune the Go runtime
@@ -34,7 +34,7 @@ var open = []string{
 // exceptions are the single uses allowed elsewhere, by file and what is used, each with its reason. One that is not
 // needed any more fails the test.
 var exceptions = map[exception]string{
-	{"node/tasks.go", "go statement"}: "Tasks is the place where goroutines start",
+	{"node/tasks.go", "Go of a wait group"}: "Tasks is the place where goroutines start",
 	{"cmd/chasqui/daemon/console.go", "os.Stat"}: "the pages lie beside the program, and a simulated one has " +
 		"none",
 	{"cmd/chasqui/daemon/console.go", "os.DirFS"}: "as above",
